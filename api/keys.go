@@ -77,31 +77,30 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for range keyReadTries {
-		offset, live, err := s.broker.KeyOffset(r.Context(), t.Name, p, key)
+		at, err := s.reads.FindKey(r.Context(), t.Name, p, key)
 		if denied := middleware.Reauthorize(w, r); denied != nil {
 			return denied
 		}
 		if errors.Is(err, server.ErrUnknownKey) {
-			live = false
+			at.Live = false
 		} else if err != nil {
 			return err
 		}
-		if !live && t.Partitions > 1 {
+		if !at.Live && t.Partitions > 1 {
 			return fmt.Errorf("%w in partition %d; if Kafka clients write this key to another partition, "+
 				"set the topic config chronik.partitioner",
 				server.ErrUnknownKey, p)
-		} else if !live {
+		} else if !at.Live {
 			return server.ErrUnknownKey
 		}
-		// The index names only committed records, also above the last stable offset.
-		one := oneRecord{uncommitted: true, memory: middleware.Memory(w)}
-		if _, err := s.fetchRecord(r.Context(), t, p, offset, &one); err != nil {
-			return err
+		var one oneRecord
+		if err := s.reads.ReadKeyRecord(r.Context(), t, p, at, middleware.Memory(w), &one); err != nil {
+			return s.recordProblem(t.Name, p, at.Offset, err)
 		}
 		if one.found { // otherwise it was overwritten and compacted since the lookup
 			setReadHeaders(w.Header())
 			w.Header()["Cache-Control"] = []string{"private, no-cache"}
-			s.writeRecord(w, r, t.Name, p, &one.rec, params.form, keyTag(offset))
+			s.writeRecord(w, r, t.Name, p, &one.rec, params.form, keyTag(at.Offset))
 			return nil
 		}
 	}

@@ -149,10 +149,15 @@ func (s *Server) fetchRecord(ctx context.Context, t server.Topic, number int32, 
 		isolation = partition.ReadUncommitted
 	}
 	offsets, err := s.reads.ReadRecord(ctx, t, number, offset, one.minWatermark, isolation, one.memory, one)
+	return offsets, s.recordProblem(t.Name, number, offset, err)
+}
+
+// recordProblem is readProblem for a read of one record.
+func (s *Server) recordProblem(topic string, p int32, offset int64, err error) error {
 	if beyond, ok := errors.AsType[*server.OffsetBeyondEndError](err); ok {
-		return offsets, unknownRecord(t.Name, number, offset, beyond.HighWatermark)
+		return unknownRecord(topic, p, offset, beyond.HighWatermark)
 	}
-	return offsets, s.readProblem(err)
+	return s.readProblem(err)
 }
 
 // hiddenRecord explains why a read has found no record: its transaction was aborted or

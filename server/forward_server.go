@@ -30,6 +30,7 @@ var (
 	_ forward.Trimmer         = (*Local)(nil)
 	_ forward.KeyFinder       = (*Local)(nil)
 	_ forward.KeyScoper       = (*Local)(nil)
+	_ forward.CombinedReader  = (*Local)(nil)
 	_ forward.TimeLister      = (*Local)(nil)
 	_ forward.OffsetsLister   = (*Local)(nil)
 	_ forward.UploadDescriber = (*Local)(nil)
@@ -61,15 +62,20 @@ func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, p
 	if err != nil {
 		return nil, partition.Offsets{}, err
 	}
-	end := l.startSpan(ctx, telemetry.ServedRead, e, p)
-	res, err := l.b.read(ctx, e, p, ReadRequest{
+	res, err := l.serveRead(ctx, e, p, ReadRequest{
 		Topic: e.Topic.Name, Partition: p.Number, Offset: r.Offset, MaxBytes: r.MaxBytes,
 		Isolation: r.Isolation, Wait: r.Wait, ByKey: r.ByKey, Key: r.Key,
 	})
+	return res.Batches, res.Offsets, err
+}
+
+func (l *Local) serveRead(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, req ReadRequest) (ReadResult, error) {
+	end := l.startSpan(ctx, telemetry.ServedRead, e, p)
+	res, err := l.b.read(ctx, e, p, req)
 	if worthSpan(res.Batches, err) {
 		end(err)
 	}
-	return res.Batches, res.Offsets, err
+	return res, err
 }
 
 // startSpan starts this node's span of a forwarded request.

@@ -90,9 +90,13 @@ func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *host
 	if err != nil {
 		return ReadResult{}, b.replicas.RemoteError(e, req.Partition, err)
 	}
-	b.o.Metrics.ForwardedRead.Add(float64(len(batches)))
-	b.o.Metrics.Read.Add(float64(len(batches)))
+	b.countForwardedRead(len(batches))
 	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
+}
+
+func (b *Broker) countForwardedRead(bytes int) {
+	b.o.Metrics.ForwardedRead.Add(float64(bytes))
+	b.o.Metrics.Read.Add(float64(bytes))
 }
 
 // worthSpan reports whether a read found something or failed. Empty and canceled reads get no

@@ -52,8 +52,8 @@ func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult,
 // other reads go to the leader, which is therefore the only one to reject an offset.
 func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *hosted.TopicEntry, part *hosted.PartitionEntry, req ReadRequest,
 ) (ReadResult, error) {
-	rep := b.replicas.InSyncFollower(part)
-	if rep == nil || !req.Nearest || req.Wait > 0 || mayDifferByCompaction(e, req) {
+	rep := b.followerFor(e, part, req)
+	if rep == nil {
 		return b.readRemote(ctx, leader, e, req)
 	}
 	offsets, ok := caughtUp(rep, req.Known)
@@ -78,6 +78,14 @@ func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *hos
 		}
 	}
 	return b.readRemote(ctx, leader, e, req)
+}
+
+// followerFor returns this node's follower if it may serve req once it has caught up.
+func (b *Broker) followerFor(e *hosted.TopicEntry, part *hosted.PartitionEntry, req ReadRequest) *replica.Replica {
+	if !req.Nearest || req.Wait > 0 || mayDifferByCompaction(e, req) {
+		return nil
+	}
+	return b.replicas.InSyncFollower(part)
 }
 
 // mayDifferByCompaction reports whether a read starts before the tail of a topic that is or was

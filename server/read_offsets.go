@@ -15,8 +15,9 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// offsetsParallel limits the calls in flight where each partition needs its own.
-const offsetsParallel = 32
+// These limit the calls in flight where each partition needs its own. Confirmations may be more, because
+// concurrent requests share those of a partition.
+const offsetsParallel, confirmsParallel = 32, 512
 
 // PartitionOffsets is a partition whose offsets ListOffsets fills in.
 type PartitionOffsets struct {
@@ -91,18 +92,18 @@ func (b *Broker) queryOffsets(ctx context.Context, leader NodeID, q forward.Offs
 	case !errors.Is(err, forward.ErrMalformed):
 		return nil
 	case q.Confirm: // an older node serves one partition per call
-		return offsetsOfEach(ctx, q.IDs, client.Confirmed)
+		return offsetsOfEach(ctx, q.IDs, offsetsParallel, client.Confirmed)
 	}
-	return offsetsOfEach(ctx, q.IDs, client.Offsets)
+	return offsetsOfEach(ctx, q.IDs, offsetsParallel, client.Offsets)
 }
 
 // ListOffsets implements forward.OffsetsLister.
 func (l *Local) ListOffsets(ctx context.Context, q forward.OffsetsQuery) []forward.ListedOffsets {
 	if q.Confirm {
-		return offsetsOfEach(ctx, q.IDs, l.Confirmed)
+		return offsetsOfEach(ctx, q.IDs, confirmsParallel, l.Confirmed)
 	}
 	if l.b.nodes.Isolated() { // each call asks other replicas
-		return offsetsOfEach(ctx, q.IDs, l.Offsets)
+		return offsetsOfEach(ctx, q.IDs, offsetsParallel, l.Offsets)
 	}
 	list := make([]forward.ListedOffsets, len(q.IDs))
 	for i, id := range q.IDs {
@@ -115,11 +116,11 @@ func (l *Local) ListOffsets(ctx context.Context, q forward.OffsetsQuery) []forwa
 // offsetsOfEach calls get for the partitions concurrently. It starts no call after one has
 // failed, because each of the others might take until its timeout to fail too.
 func offsetsOfEach(
-	ctx context.Context, ids []plog.ID, get func(context.Context, plog.ID) (partition.Offsets, error),
+	ctx context.Context, ids []plog.ID, parallel int, get func(context.Context, plog.ID) (partition.Offsets, error),
 ) []forward.ListedOffsets {
 	list := make([]forward.ListedOffsets, len(ids))
 	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(offsetsParallel)
+	g.SetLimit(parallel)
 	for i, id := range ids {
 		g.Go(func() (err error) {
 			if running.Err() == nil {

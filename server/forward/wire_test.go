@@ -139,6 +139,11 @@ func checkWire(t *testing.T, g Groups) {
 			a.Cond.Key = partition.KeyCondition{Check: partition.KeyLastAt, Offset: 4, Layout: partition.Layout{Partitions: 2, Partitioner: "crc32"}}
 			_, _ = c.Record(ctx, someID, &a, func(_ *partition.Appended, err error) error { return err }).Wait(ctx)
 		},
+		func() {
+			reads := []ListedRead{{ID: someID, Offset: 3, MaxBytes: 9}, {}}
+			_, _ = c.ReadList(ctx, ReadList{Reads: reads, MaxBytes: 20, Isolation: 1, ByKey: true, Key: "k", MaxKeys: 5, Prefix: []byte("p")})
+		},
+		func() { _, _ = FindKeyBatch.There(ctx, c, someID, []byte("k")) },
 	}
 	for _, call := range calls {
 		call()

@@ -153,6 +153,38 @@ func (j *httpBroker) ListRemoteTimes(ctx context.Context, list []server.TimeLook
 	}
 }
 
+// IsRemote is an optional method. It returns no data, so it needs no permission.
+func (j *httpBroker) IsRemote(req server.ReadRequest) bool {
+	b, ok := j.Broker.(interface{ IsRemote(server.ReadRequest) bool })
+	return ok && b.IsRemote(req)
+}
+
+// ReadRemote is an optional method: without it the API calls Read for each partition.
+func (j *httpBroker) ReadRemote(ctx context.Context, list server.RemoteReads) {
+	for i := range list.Reads {
+		j.touch(ctx, "Broker.Read", list.Reads[i].Request.Topic)
+	}
+	if b, ok := j.Broker.(interface {
+		ReadRemote(context.Context, server.RemoteReads)
+	}); ok {
+		b.ReadRemote(ctx, list)
+	}
+}
+
+// KeyBatch is an optional method: without it the API calls KeyOffset, and then Read.
+func (j *httpBroker) KeyBatch(ctx context.Context, topic string, p int32, key []byte) (int64, bool, server.ReadResult, error) {
+	b, ok := j.Broker.(interface {
+		KeyBatch(context.Context, string, int32, []byte) (int64, bool, server.ReadResult, error)
+	})
+	if !ok {
+		offset, live, err := j.KeyOffset(ctx, topic, p, key)
+		return offset, live, server.ReadResult{}, err
+	}
+	j.touch(ctx, "Broker.KeyOffset", topic)
+	j.touch(ctx, "Broker.Read", topic)
+	return b.KeyBatch(ctx, topic, p, key)
+}
+
 // Racks forwards an optional method. Like Cluster, it needs no permission.
 func (j *httpBroker) Racks() server.RackReport {
 	b, ok := j.Broker.(interface{ Racks() server.RackReport })

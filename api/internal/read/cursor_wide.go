@@ -74,7 +74,14 @@ func (r *Reader) seekTimePosition(ctx context.Context, at *cursor) (until int64,
 // timeAfterAll returns a time from ts on that is later than every record of the read, or 0
 // if a cursor cannot hold one. The search stops at until, unless that is negative.
 func (r *Reader) timeAfterAll(ctx context.Context, ts, until int64) (int64, error) {
+	if until < 0 || ts < until {
+		r.prefetchTimes(ctx, func(int) (from, _ int64) { return 0, ts })
+	}
 	for i := range r.parts {
+		if l := r.parts[i].prefetched; l != nil && !l.Found && l.Query.From == 0 && l.Query.Timestamp <= ts {
+			r.parts[i].prefetched = nil
+			continue
+		}
 		for step := int64(1); until < 0 || ts < until; step *= 2 {
 			_, found, ok, err := r.firstSince(ctx, &r.parts[i], 0, ts)
 			if err != nil {
@@ -92,23 +99,23 @@ func (r *Reader) timeAfterAll(ctx context.Context, ts, until int64) (int64, erro
 	return ts, nil
 }
 
-// offsetAfterTimePosition is where a partition resumes.
-func (r *Reader) offsetAfterTimePosition(ctx context.Context, ps *partitionState) (int64, error) {
+// afterTimePosition is where a partition resumes: at its first record from the time ts on, or at offset if ts is Unset.
+func (r *Reader) afterTimePosition(ps *partitionState) (offset, ts int64) {
 	pos, t := r.timePos, r.timePos.time
 	switch {
 	case ps.partition == pos.partition && r.opts.Order == OldestFirst:
-		return pos.offset + 1, nil
+		return pos.offset + 1, Unset
 	case ps.partition == pos.partition:
-		return pos.offset, nil
+		return pos.offset, Unset
 	case ps.partition < pos.partition && t == math.MaxInt64:
-		return r.visibleEnd(ps), nil
+		return r.visibleEnd(ps), Unset
 	case ps.partition < pos.partition:
 		t++ // its records of the same time sort before the position
 	}
 	if t < 0 { // include records without a timestamp
-		return ps.offsets.LogStart, nil
+		return ps.offsets.LogStart, Unset
 	}
-	return r.offsetAtTime(ctx, ps, t)
+	return 0, t
 }
 
 // wideCursor is what a cursor of version 2 adds to a timePosition.

@@ -15,6 +15,7 @@
 // By default a Reader visits its partitions round-robin (reader.go, turn.go, fetch.go), and a
 // page leaves its unfinished batch in a cache for the next one (rest*.go). The other
 // modes are a merge by time (merge*.go), a search (search.go) and a key listing (keys*.go).
+// ahead.go combines the fetches from other nodes.
 // scan.go applies the limits of a search to records that the caller reads.
 // open.go finds the start and end offsets (timelookup*.go), and cursor*.go defines the cursor format.
 // wait.go waits for records, and changes.go tracks the partitions that have changed meanwhile.

@@ -19,6 +19,8 @@ type ExtendedBroker struct {
 	recordTimes recordTimeFinder // if nil, a lookup by time may find a control or aborted record
 	remoteTimes timeLister       // if nil, lookups by time take calls per partition, not one per leader
 	layouts     keyPlacer        // if nil, only a key's current partition is searched first
+	remoteReads remoteReader     // if nil, each fetch from another node takes a round trip
+	keyBatches  keyBatchFinder   // if nil, a key and its record take a call each
 }
 
 type watcher interface {
@@ -58,8 +60,17 @@ type timeLister interface {
 	ListRemoteTimes(ctx context.Context, list []server.TimeLookup)
 }
 
+type remoteReader interface {
+	IsRemote(server.ReadRequest) bool
+	ReadRemote(context.Context, server.RemoteReads)
+}
+
+type keyBatchFinder interface {
+	KeyBatch(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, res server.ReadResult, err error)
+}
+
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
@@ -73,5 +84,7 @@ func Extend(b Broker) ExtendedBroker {
 	e.recordTimes, _ = b.(recordTimeFinder)
 	e.remoteTimes, _ = b.(timeLister)
 	e.layouts, _ = b.(keyPlacer)
+	e.remoteReads, _ = b.(remoteReader)
+	e.keyBatches, _ = b.(keyBatchFinder)
 	return e
 }

@@ -29,14 +29,9 @@ const (
 func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([]byte, error) {
 	const tries = 3 // another trim or leader change can overtake each move
 	wanted := ps.next
-	key, byKey := r.indexedKey()
 	for try := 0; ; try++ {
 		began := time.Now()
-		res, err := r.readWithinBudget(ctx, server.ReadRequest{
-			Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next,
-			MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
-			Nearest: r.nearest(), Known: r.knownOffsets(ps), ByKey: byKey, Key: key,
-		})
+		res, err := r.readWithinBudget(ctx, ps, r.request(ps, ps.next, maxBytes))
 		if err != nil {
 			if try < tries && (r.opts.Clamp || ps.autoReset || r.opts.Reconnect) && ps.reset(err, r.opts.Clamp) {
 				continue
@@ -68,6 +63,15 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 		}
 		r.refreshSchemas(ps, res.Batches)
 		return res.Batches, nil
+	}
+}
+
+func (r *Reader) request(ps *partitionState, offset int64, maxBytes int) server.ReadRequest {
+	key, byKey := r.indexedKey()
+	return server.ReadRequest{
+		Topic: ps.topic.Name, Partition: ps.partition, Offset: offset,
+		MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
+		Nearest: r.nearest(), Known: r.knownOffsets(ps), ByKey: byKey, Key: key,
 	}
 }
 
@@ -154,6 +158,7 @@ func (r *Reader) readPartition(ctx context.Context, ps *partitionState, maxBytes
 	for n == 0 && err == nil && !ps.done() {
 		before := ps.next
 		n, err = r.readOnce(ctx, ps, maxBytes, to)
+		r.ahead.pass(ps, before)
 		if r.keys != nil {
 			ps.end = NoLimit
 		}
@@ -180,6 +185,7 @@ func (r *Reader) readOnce(ctx context.Context, ps *partitionState, maxBytes int,
 	if rest != nil && r.opts.Memory.TryHold(r.heldBytes()+rest.bytes+min(rest.bytes, FetchBytes)) { // it may outlive its place in the cache
 		return r.metered(ctx, func() (int, error) { return r.deliverRest(ps, rest, to), nil })
 	}
+	r.readAheadOf(ctx, ps, ps.next, maxBytes, func(p *aheadPlan) { r.planTurns(p, ps, maxBytes) })
 	batches, err := r.fetch(ctx, ps, maxBytes)
 	if err == nil && r.keys != nil {
 		err = r.findLatest(ctx, ps, batches)
@@ -274,6 +280,35 @@ func (e *Engine) ReadRecord(
 	ps := &partitionState{topicState: r.addTopic(t), partition: p, next: offset, end: offset + 1, minWatermark: minWatermark}
 	_, err := r.readPartition(ctx, ps, 1, to)
 	return ps.offsets, err
+}
+
+// KeyRecord is where a key of a compacted topic was last written.
+type KeyRecord struct {
+	Offset int64
+	Live   bool              // it has a value
+	batch  server.ReadResult // at Offset, if the lookup has returned it
+}
+
+// FindKey is Broker.KeyOffset for a caller that continues with ReadKeyRecord.
+func (e *Engine) FindKey(ctx context.Context, topic string, p int32, key []byte) (k KeyRecord, err error) {
+	if b := e.Broker.keyBatches; b != nil {
+		k.Offset, k.Live, k.batch, err = b.KeyBatch(ctx, topic, p, key)
+	} else {
+		k.Offset, k.Live, err = e.Broker.KeyOffset(ctx, topic, p, key)
+	}
+	return k, err
+}
+
+// ReadKeyRecord delivers a key's record, unless compaction has removed it since FindKey.
+func (e *Engine) ReadKeyRecord(ctx context.Context, t server.Topic, p int32, k KeyRecord, memory *budget.Share, to Sink) error {
+	// The index names only committed records, also above the last stable offset.
+	r := e.newReader(Options{Isolation: partition.ReadUncommitted, MaxRecords: 1, Memory: memory})
+	ps := &partitionState{topicState: r.addTopic(t), partition: p, next: k.Offset, end: k.Offset + 1}
+	if len(k.batch.Batches) > 0 {
+		r.ahead.put(ps, server.RemoteRead{Request: r.request(ps, k.Offset, 1), Result: k.batch})
+	}
+	_, err := r.readPartition(ctx, ps, 1, to)
+	return err
 }
 
 // FetchBatches returns the stored batches at the position of a OnePartition read, control

@@ -59,6 +59,7 @@ func (r *Reader) startFollowing(interval time.Duration) error {
 	if err := r.subscribe(); err != nil {
 		return err
 	}
+	r.ahead.release()
 	r.follow = &following{due: r.engine.alarms.within(interval)}
 	return nil
 }
@@ -124,10 +125,13 @@ func (r *Reader) nextChanged(ctx context.Context, to Sink) (index, n int, err er
 }
 
 // readLog reads from the broker. Streams that follow a partition share their reads.
-func (r *Reader) readLog(ctx context.Context, req server.ReadRequest) (res server.ReadResult, err error) {
+func (r *Reader) readLog(ctx context.Context, ps *partitionState, req server.ReadRequest) (res server.ReadResult, err error) {
 	if w := r.engine.Broker.watcher; w != nil && r.follow != nil {
 		res, r.follow.outdated, err = w.ReadWatched(ctx, req)
 		return res, err
+	}
+	if res, ok := r.takeAhead(ps, &req); ok {
+		return res, nil
 	}
 	return r.engine.Broker.Read(ctx, req)
 }

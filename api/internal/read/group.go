@@ -62,6 +62,7 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 	r, topics := g.reader, make(map[string]*topicState)
 	var starts []coordinator.Committed
 	var ts *topicState
+	unstarted := map[partitionKey]bool{}
 	r.parts = make([]partitionState, 0, len(seat.Assigned))
 	for _, a := range seat.Assigned {
 		if ts == nil || ts.topic.Name != a.Topic {
@@ -83,22 +84,18 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 		case a.Offset >= 0 && a.TopicID != ([16]byte{}) && a.TopicID != [16]byte(ts.topic.ID):
 			starts = append(starts, ps.commit())
 		case a.Offset < 0 && (r.opts.Latest || r.opts.Time >= 0):
-			err := server.ErrNoLeader
-			if !g.leaderless(&ps) {
-				err = r.seekStart(ctx, &ps)
-			}
-			if err != nil && !g.member.Retryable(err) {
-				return false, err
-			}
-			if err != nil {
-				g.unstarted = err
-				continue
-			}
-			ps.committed, starts = ps.next, append(starts, ps.commit())
+			unstarted[ps.key()] = true
 		default:
 			ps.committed, ps.next = a.Offset, max(a.Offset, 0)
 		}
 		r.parts = append(r.parts, ps)
+	}
+	if len(unstarted) > 0 {
+		found, err := g.findStarts(ctx, func(ps *partitionState) bool { return unstarted[ps.key()] })
+		if err != nil {
+			return false, err
+		}
+		starts = append(starts, found...)
 	}
 	if len(r.parts) == 0 {
 		return false, g.unstarted
@@ -108,6 +105,44 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 		err = g.member.Commit(ctx, starts)
 	}
 	return g.unstarted != nil, err
+}
+
+// findStarts moves the partitions that want accepts to Latest or Time. It removes those that are unavailable.
+func (g *GroupReader) findStarts(ctx context.Context, want func(*partitionState) bool) (starts []coordinator.Committed, _ error) {
+	r := g.reader
+	r.tryRefresh(ctx, want)
+	r.prefetchTimes(ctx, func(i int) (from, ts int64) {
+		if !r.parts[i].refreshed() {
+			return 0, Unset
+		}
+		return 0, r.opts.Time
+	})
+	var kept []partitionState
+	for _, ps := range r.parts {
+		var err error
+		switch {
+		case !want(&ps):
+			kept = append(kept, ps)
+			continue
+		case g.leaderless(&ps):
+			err = server.ErrNoLeader
+		case ps.refreshed():
+			err = r.moveToStart(ctx, &ps)
+		default:
+			err = r.seekStart(ctx, &ps)
+		}
+		switch {
+		case err == nil:
+			ps.committed = ps.next
+			kept, starts = append(kept, ps), append(starts, ps.commit())
+		case g.member.Retryable(err):
+			g.unstarted = err
+		default:
+			return nil, err
+		}
+	}
+	r.parts = kept
+	return starts, nil
 }
 
 func (ps *partitionState) commit() coordinator.Committed {
@@ -134,6 +169,9 @@ func (g *GroupReader) available(ps *partitionState) bool {
 // Run.At is an index in partitions. Records that cannot be read now are left to Fill.
 func (g *GroupReader) Redeliver(ctx context.Context, partitions []group.Next, runs []group.Run) {
 	r := g.reader
+	if len(partitions) > 1 {
+		g.listEnds(ctx)
+	}
 	for _, run := range runs {
 		was := &partitions[run.At]
 		i := slices.IndexFunc(r.parts, func(ps partitionState) bool {

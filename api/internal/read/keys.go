@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
@@ -68,6 +70,7 @@ func (r *Reader) nextKeys(ctx context.Context, maxBytes int, to Sink) (index, n 
 func (r *Reader) finishPartition() {
 	ps := &r.parts[r.turn]
 	ps.next, r.keys.sweep = ps.changesFrom, keySweep{}
+	r.ahead.drop(ps)
 	r.turn++
 }
 
@@ -94,6 +97,15 @@ func (r *Reader) findLatest(ctx context.Context, ps *partitionState, batches []b
 	})
 	if err != nil || len(k.last) == 0 {
 		return err
+	}
+	if res := r.ahead.results[ps.key()]; res != nil && res.HasLatest {
+		last := slices.Max(slices.Collect(maps.Values(k.last)))
+		for _, at := range res.Latest {
+			if ps.next <= at && at <= last {
+				k.latest[at] = true
+			}
+		}
+		return nil
 	}
 	keys := make([][]byte, 0, len(k.last))
 	for key := range k.last {
@@ -174,6 +186,7 @@ func (p pushBack) Emit(_ string, _ int32, rec *record.Record) (int, bool) {
 
 // keyOffsets looks up keys that were found at or after ps.next in the key index.
 func (r *Reader) keyOffsets(ctx context.Context, ps *partitionState, keys [][]byte) ([]partition.KeyState, error) {
+	r.ahead.drop(ps) // the lookup may name records after the end of an earlier read
 	if b := r.engine.Broker.keys; b != nil {
 		if found, err := b.KeyOffsets(ctx, ps.topic.Name, ps.partition, ps.next, keys); !errors.Is(err, errors.ErrUnsupported) {
 			return found, err

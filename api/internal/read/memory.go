@@ -20,7 +20,7 @@ type holdings struct {
 
 func (r *Reader) heldBytes() int {
 	h := &r.holds
-	n := h.keys + h.fetched + h.decompressed + min(h.emitted+expansion*(h.fetched+h.decompressed), FetchBytes)
+	n := r.ahead.bytes + h.keys + h.fetched + h.decompressed + min(h.emitted+expansion*(h.fetched+h.decompressed), FetchBytes)
 	if r.merge != nil { // it is about to fetch from every partition
 		n += max(r.merge.buffered, min(h.fetched*(len(r.parts)-1), minMergeBytes))
 	}
@@ -28,9 +28,9 @@ func (r *Reader) heldBytes() int {
 }
 
 // readWithinBudget is readLog for a result that the response has memory for.
-func (r *Reader) readWithinBudget(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+func (r *Reader) readWithinBudget(ctx context.Context, ps *partitionState, req server.ReadRequest) (server.ReadResult, error) {
 	for {
-		res, err := r.readLog(ctx, req)
+		res, err := r.readLog(ctx, ps, req)
 		if err != nil || len(res.Batches) == 0 {
 			return res, err
 		}
@@ -45,6 +45,7 @@ func (r *Reader) readWithinBudget(ctx context.Context, req server.ReadRequest) (
 		if r.loan != nil {
 			r.loan.Release()
 		}
+		r.ahead.release()
 		r.PauseScan() // a scan that holds memory may need the slot to finish
 		if err := r.opts.Memory.Wait(ctx, need); err != nil {
 			return server.ReadResult{}, err
@@ -84,6 +85,7 @@ func (r *Reader) countKeys(loaded int) {
 func (r *Reader) Release() {
 	r.decoder, r.rec = record.Reader{}, record.Record{} // they refer to the last batch
 	r.merge.release()
+	r.ahead.release()
 	kept := 0
 	if r.paged {
 		kept = min(r.holds.emitted, FetchBytes)

@@ -50,6 +50,8 @@ type iterator interface {
 	advance()
 	// rank is that of the last find.
 	rank() int64
+	// nextFetch returns the fetch that a find will soon need, if it is known.
+	nextFetch() (offset int64, maxBytes int, ok bool)
 	buffer() mergeBuffer
 	// detach removes the buffer from the iterator.
 	detach() mergeBuffer

@@ -126,13 +126,40 @@ func (it *forwardIterator) seek(ctx context.Context) (found bool, err error) {
 				return false, unreadable(err)
 			}
 		default:
-			it.rest, err = it.m.r.fetch(ctx, ps, min(it.fetchBytes, max(it.m.share(), minFetchBytes)))
+			size := it.fetchSize()
+			it.m.r.readAheadOf(ctx, ps, ps.next, size, it.m.planMerge)
+			it.rest, err = it.m.r.fetch(ctx, ps, size)
 			if it.fetched = len(it.rest); err != nil || it.fetched == 0 {
 				return false, err
 			}
 		}
 	}
 	return false, nil
+}
+
+func (it *forwardIterator) fetchSize() int {
+	return min(it.fetchBytes, max(it.m.share(), minFetchBytes))
+}
+
+// nextFetch assumes that the merge passes as many records again, evenly from all partitions. A fetch at the
+// end of the log costs no bytes, so it needs no such evidence.
+func (it *forwardIterator) nextFetch() (offset int64, maxBytes int, ok bool) {
+	ps := it.ps
+	switch {
+	case it.records.partial:
+		return 0, 0, false
+	case len(it.rest) > 0:
+		offset = endOf(it.rest)
+	case it.open:
+		offset = it.records.h.NextOffset()
+	default:
+		return ps.next, it.fetchSize(), true
+	}
+	r, expected := it.m.r, int64(it.m.passed)
+	if r.search == nil {
+		expected = min(expected, r.recordsLeft)
+	}
+	return offset, it.fetchSize(), offset < ps.end && (offset-ps.next <= expected/int64(len(it.m.heap)) || offset == r.visibleEnd(ps))
 }
 
 // enter opens the next batch.

@@ -146,17 +146,29 @@ func (p *parkedMerge) bufferOf(i int, ps *partitionState) mergeBuffer {
 	return pp.buffer
 }
 
-// resumeAtTimePosition is offsetAfterTimePosition for the partition with index i, which is at the start of
+// resumeAtTimePosition resolves afterTimePosition for the partition with index i, which is at the start of
 // the read. It avoids the lookup, which reads a batch, if the previous page has left the result.
 func (r *Reader) resumeAtTimePosition(ctx context.Context, i int) (next int64, err error) {
+	if next, ok := r.parkedOffset(i); ok {
+		return next, nil
+	}
+	next, ts := r.afterTimePosition(&r.parts[i])
+	if ts == Unset {
+		return next, nil
+	}
+	return r.offsetAtTime(ctx, &r.parts[i], ts)
+}
+
+// parkedOffset returns where the previous page has left a partition, if a lookup would find the same.
+func (r *Reader) parkedOffset(i int) (next int64, ok bool) {
 	ps := &r.parts[i]
 	switch pp := r.resumed.partitionOf(i, ps); {
 	case pp == nil:
 	case pp.next >= pp.end && r.visibleEnd(ps) > pp.end: // new records may be older than the position
 	case r.opts.Order == NewestFirst && (pp.next > pp.floor || pp.floor <= ps.next):
-		return pp.next, nil
+		return pp.next, true
 	case r.opts.Order == OldestFirst && r.wide != nil && len(r.wide.offsets) > 0: // checksums tie the cursor to these offsets
-		return pp.next, nil
+		return pp.next, true
 	}
-	return r.offsetAfterTimePosition(ctx, ps)
+	return 0, false
 }

@@ -61,6 +61,11 @@ func (it *reverseIterator) nextWindow(ctx context.Context) error {
 	return err
 }
 
+// nextFetch knows only the first window.
+func (it *reverseIterator) nextFetch() (offset int64, maxBytes int, ok bool) {
+	return max(it.ps.floor, it.ps.next-it.step), it.windowBytes, !it.hasWindow && len(it.batches) == 0 && it.bytesPerOffset == 0
+}
+
 // extend fetches the batches from an offset up to those that are held. It keeps the bytes of the
 // last ones, as far as they fit the partition's share.
 func (it *reverseIterator) extend(ctx context.Context, from int64) error {
@@ -139,6 +144,9 @@ func (it *reverseIterator) fetchRange(ctx context.Context, from, to int64, visit
 		}
 		probe := partitionState{topicState: ps.topicState, partition: ps.partition, next: from, end: to, autoReset: true}
 		probe.offsets, probe.minWatermark, probe.trustedEpoch = ps.offsets, ps.minWatermark, ps.trustedEpoch
+		if it.m.r.readAheadOf(ctx, &probe, from, size, it.m.planMerge) && it.m.r.timePos != nil {
+			it.m.r.prefetchRanks(ctx)
+		}
 		chunk, err := it.m.r.fetch(ctx, &probe, size)
 		if err != nil {
 			return 0, err

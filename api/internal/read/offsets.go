@@ -15,12 +15,16 @@ func (r *Reader) listOffsets(ctx context.Context, confirm bool, want func(*parti
 	if r.engine.Broker.offsets == nil || len(r.parts) == 1 {
 		return list
 	}
+	wanted := false
 	for i := range r.parts {
 		if ps := &r.parts[i]; want == nil || want(ps) {
-			list[i].Topic, list[i].Partition = ps.topic.Name, ps.partition
+			list[i].Topic, list[i].Partition, wanted = ps.topic.Name, ps.partition, true
 		}
 	}
-	r.engine.Broker.offsets.ListOffsets(ctx, list, confirm)
+	if wanted {
+		r.engine.Broker.offsets.ListOffsets(ctx, list, confirm)
+		r.ahead.listedAt = r.engine.Now()
+	}
 	return list
 }
 
@@ -41,6 +45,15 @@ func (r *Reader) refreshWhere(ctx context.Context, want func(*partitionState) bo
 		}
 	}
 	return nil
+}
+
+// tryRefresh is refreshWhere without the partitions that would need a call of their own.
+func (r *Reader) tryRefresh(ctx context.Context, want func(*partitionState) bool) {
+	for i, listed := range r.listOffsets(ctx, false, want) {
+		if listed.Known {
+			r.parts[i].setOffsets(listed.Offsets)
+		}
+	}
 }
 
 // confirmAll sets the high watermark that a linearizable read must see in each partition.

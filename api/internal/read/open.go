@@ -107,7 +107,7 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 		}
 	}
 	if (at == nil || newest) && r.opts.Offset < 0 && r.opts.Time >= 0 {
-		r.prefetchTimes(ctx, r.opts.Time, func(*partitionState) int64 { return 0 })
+		r.prefetchTimes(ctx, func(int) (from, ts int64) { return 0, r.opts.Time })
 	}
 	for i := range r.parts {
 		ps := &r.parts[i]
@@ -181,6 +181,15 @@ func (r *Reader) seekOrdered(ctx context.Context, at *cursor) (err error) {
 	if r.timePos == nil && !newest || at != nil && at.extra != nil && r.wide != nil && r.wide.exact {
 		return nil
 	}
+	if at != nil && at.timePos != nil {
+		r.prefetchTimes(ctx, func(i int) (from, ts int64) {
+			if _, ok := r.parkedOffset(i); ok {
+				return 0, Unset
+			}
+			_, ts = r.afterTimePosition(&r.parts[i])
+			return 0, ts
+		})
+	}
 	for i := range r.parts {
 		ps := &r.parts[i]
 		next := r.visibleEnd(ps)
@@ -215,7 +224,7 @@ func (r *Reader) endAtTime(ctx context.Context, until int64) error {
 	if err := r.refreshAll(ctx); err != nil {
 		return err
 	}
-	r.prefetchTimes(ctx, until, func(ps *partitionState) int64 { return ps.next })
+	r.prefetchTimes(ctx, func(i int) (from, ts int64) { return r.parts[i].next, until })
 	for i := range r.parts {
 		ps := &r.parts[i]
 		first, _, ok, err := r.firstSince(ctx, ps, ps.next, until)

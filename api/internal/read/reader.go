@@ -63,6 +63,7 @@ type Reader struct {
 	uncharged  int // quota cost of the records delivered since the last charge
 	quotaDelay time.Duration
 
+	ahead readAhead
 	holds holdings
 	loan  *server.Loan // of the last FetchBatches
 
@@ -186,6 +187,9 @@ func (r *Reader) round(ctx context.Context, maxBytes int, to Sink) (index, n int
 		}
 		if n, err = r.readPartition(ctx, ps, maxBytes, to); r.midBatch {
 			r.turn = index
+		}
+		if r.group != nil && n > 0 && err == nil && !r.Full() && ps.next >= r.visibleEnd(ps) {
+			r.group.listEnds(ctx)
 		}
 		if n > 0 || err != nil || r.progressed {
 			return index, n, err

@@ -112,7 +112,7 @@ func (r *Reader) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := r.Refresh(ctx); err != nil || r.Remaining() <= smallSearch {
+	if err := r.refreshWhere(ctx, func(ps *partitionState) bool { return !ps.refreshed() }, nil); err != nil || r.Remaining() <= smallSearch {
 		return err
 	}
 	if _, byKey := r.indexedKey(); byKey && r.engine.Broker.layouts != nil {

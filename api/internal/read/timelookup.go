@@ -62,6 +62,10 @@ func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, offset, 
 			step = min(max(2*step, uint64(time.Second.Milliseconds())), math.MaxInt64)
 			probe += int64(min(step, uint64(high-low-1)/2))
 		}
+		if l := ps.prefetched; ps.reverse && l != nil && l.Query.From == 0 && l.Query.Timestamp <= probe && (!l.Found || l.Offset >= offset) {
+			high, test = probe-1, true
+			continue
+		}
 		q := server.TimeQuery{Timestamp: probe, Before: offset, Isolation: r.opts.Isolation, Known: r.knownOffsets(ps)}
 		first, ts, ok, err := r.engine.recordForTime(ctx, ps.topic.Name, ps.partition, q)
 		switch {
@@ -76,9 +80,9 @@ func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, offset, 
 	return low, nil
 }
 
-// prefetchTimes prepares a call of firstSince in every partition, from the offset that from
-// returns. Each partition on another node would otherwise take several round trips.
-func (r *Reader) prefetchTimes(ctx context.Context, ts int64, from func(*partitionState) int64) {
+// prefetchTimes prepares a call of firstSince in every partition for which args returns a time that is not
+// negative. Each partition on another node would otherwise take several round trips.
+func (r *Reader) prefetchTimes(ctx context.Context, args func(i int) (from, ts int64)) {
 	if r.engine.Broker.remoteTimes == nil || len(r.parts) == 1 {
 		return
 	}
@@ -86,10 +90,11 @@ func (r *Reader) prefetchTimes(ctx context.Context, ts int64, from func(*partiti
 	var parts []*partitionState
 	for i := range r.parts {
 		ps := &r.parts[i]
-		if _, cached := r.cachedLookup(ps, from(ps), ts); cached {
+		from, ts := args(i)
+		if _, cached := r.cachedLookup(ps, from, ts); cached || ts < 0 {
 			continue
 		}
-		q := server.TimeQuery{Timestamp: ts, From: from(ps), Isolation: r.opts.Isolation, Known: r.knownOffsets(ps)}
+		q := server.TimeQuery{Timestamp: ts, From: from, Isolation: r.opts.Isolation, Known: r.knownOffsets(ps)}
 		list, parts = append(list, server.TimeLookup{Topic: ps.topic.Name, Partition: ps.partition, Query: q}), append(parts, ps)
 	}
 	if len(list) == 0 {

@@ -83,19 +83,14 @@ func (r *Reader) atTail(ps *partitionState) bool {
 		ps.offsets.HighWatermark >= ps.minWatermark && !r.mayLag(ps)
 }
 
-// listEnds runs when a poll has found an empty partition. Others are then likely to be empty too,
-// and one call per leader shows which. Those that it cannot reach are fetched in their turn.
+// listEnds runs when a poll has reached the end of a partition. Others are then likely to have few records too,
+// and one call per leader shows how many. Those that it cannot reach are fetched in their turn.
 func (g *GroupReader) listEnds(ctx context.Context) {
 	if g.listed {
 		return
 	}
 	g.listed = true
-	r := g.reader
-	for i, listed := range r.listOffsets(ctx, false, func(ps *partitionState) bool { return !ps.exhausted && !ps.refreshed() }) {
-		if listed.Known {
-			r.parts[i].setOffsets(listed.Offsets)
-		}
-	}
+	g.reader.tryRefresh(ctx, func(ps *partitionState) bool { return !ps.exhausted && !ps.refreshed() })
 }
 
 // findTurn gives the turn to the partition after the one that was committed last.

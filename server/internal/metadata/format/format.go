@@ -98,6 +98,9 @@ const (
 	// LinkedAppends are forwarded appends that name their predecessor (partition.Link). They are not
 	// stored, but an older leader would reject them as malformed.
 	LinkedAppends Feature = 8
+	// CombinedReads are forwarded reads of several partitions, and of a key together with its record. They are not
+	// stored, but an older leader would reject them as malformed.
+	CombinedReads Feature = 8
 	// RequestResults are the metadata entries with the responses of administrative requests. An older
 	// node would run a retry again, and copy the entries into backups.
 	RequestResults Feature = 8

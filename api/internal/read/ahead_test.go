@@ -1,0 +1,285 @@
+package read
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// distantBroker is a pagedBroker on another node, so each of its calls is a round trip. In a key listing, a record's
+// key is its offset modulo keys.
+type distantBroker struct {
+	*pagedBroker
+	keys       int64
+	afterReads func() // runs once, after the first ReadRemote
+}
+
+func (b *distantBroker) Draining() <-chan struct{} { return nil }
+
+func (b *distantBroker) writeKeys(p int32, n int) {
+	l, builder := b.log("a", p), record.NewBuilder(record.CodecNone)
+	for range n {
+		at := l.offsets.LogEnd
+		builder.Reset(at, 0)
+		builder.Append(1, fmt.Append(nil, at%b.keys), valueAt(at), nil)
+		l.batches = append(l.batches, builder.Build(nil))
+		l.offsets.LogEnd, l.offsets.HighWatermark, l.offsets.LastStable = at+1, at+1, at+1
+	}
+}
+
+func (b *distantBroker) KeyOffsets(_ context.Context, topic string, p int32, _ int64, keys [][]byte) (found []partition.KeyState, _ error) {
+	b.calls++
+	for _, key := range keys {
+		at := b.log(topic, p).offsets.HighWatermark - 1
+		for fmt.Sprint(at%b.keys) != string(key) {
+			at--
+		}
+		found = append(found, partition.KeyState{Offset: at, Live: true})
+	}
+	return found, nil
+}
+
+// RecordForTime relies on the timestamp 1 of all records.
+func (b *distantBroker) RecordForTime(_ context.Context, topic string, p int32, q server.TimeQuery) (int64, int64, bool, error) {
+	b.calls++
+	return q.From, 1, q.Timestamp <= 1 && q.From < b.log(topic, p).offsets.HighWatermark, nil
+}
+
+// combiningBroker adds the calls that serve many partitions.
+type combiningBroker struct{ *distantBroker }
+
+func (combiningBroker) IsRemote(server.ReadRequest) bool { return true }
+
+func (b combiningBroker) ReadRemote(ctx context.Context, list server.RemoteReads) {
+	calls := b.calls
+	for i := 0; i < len(list.Reads) && list.MaxBytes > 0; i++ {
+		r := &list.Reads[i]
+		res, err := b.Read(ctx, r.Request)
+		r.Known, r.Result, r.HasLatest = err == nil, res, list.MaxKeys > 0
+		list.MaxBytes -= len(res.Batches)
+		for at := max(res.Offsets.HighWatermark-b.keys, 0); r.HasLatest && at < min(endOf(res.Batches), res.Offsets.HighWatermark); at++ {
+			r.Latest = append(r.Latest, at)
+		}
+	}
+	b.calls = calls + 1
+	if f := b.afterReads; f != nil {
+		b.afterReads = nil
+		f()
+	}
+}
+
+func (b combiningBroker) ListRemoteTimes(ctx context.Context, list []server.TimeLookup) {
+	calls := b.calls
+	for i := range list {
+		l := &list[i]
+		l.Offset, l.Timestamp, l.Found, _ = b.RecordForTime(ctx, l.Topic, l.Partition, l.Query)
+		l.Known = true
+	}
+	b.calls = calls + 1
+}
+
+func newDistantBroker(t *testing.T, partitions int32) *distantBroker {
+	b := &distantBroker{pagedBroker: newPagedBroker(t, partitions)}
+	b.limits.Compacted, b.now = true, time.Unix(1000, 0)
+	return b
+}
+
+func (b *distantBroker) engineOf(broker Broker) *Engine {
+	e := b.engine()
+	e.Broker, e.Scans, e.Merges.Bytes = Extend(broker), NewScanLimiter(1, time.Minute, time.Minute), MinMergePoolBytes
+	return e
+}
+
+// transcript is a PageSink that lists what it receives.
+type transcript []string
+
+func (s *transcript) Emit(_ string, p int32, rec *record.Record) (int, bool) {
+	*s = append(*s, fmt.Sprint(p, "/", rec.Offset))
+	return len(rec.Value), true
+}
+
+func (*transcript) EndRound() bool { return true }
+func (*transcript) Idle()          {}
+
+// pages returns the records and cursors of up to n pages.
+func (b *distantBroker) pages(e *Engine, opts Options, n int) (got transcript) {
+	b.calls, b.bytes, opts.Scope = 0, 0, WholeTopic
+	for more := true; more && n > 0; n-- {
+		r, err := e.Open(b.t.Context(), opts, b.topics...)
+		if err == nil {
+			err = r.Start(b.t.Context())
+		}
+		if err == nil {
+			err = r.ReadPage(b.t.Context(), &got)
+		}
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		opts.Cursor, more = string(r.AppendCursor(nil)), r.Remaining() > 0
+		got = append(got, opts.Cursor)
+		r.Close()
+	}
+	return got
+}
+
+type readMode struct {
+	name  string
+	trips int // of two pages
+	set   func(*Options)
+}
+
+func readModes() []readMode {
+	return []readMode{
+		{"in turn", 9, func(*Options) {}},
+		{"tail", 9, func(o *Options) { o.Tail = 2 }},
+		{"since", 10, func(o *Options) { o.Time = 0 }},
+		{"oldest first", 9, func(o *Options) { o.Order = OldestFirst }},
+		{"newest first", 8, func(o *Options) { o.Order = NewestFirst }},
+		{"keys", 4, func(o *Options) { o.Keys = true }},
+	}
+}
+
+func TestRoundTripsDoNotGrowWithPartitions(t *testing.T) {
+	for _, partitions := range []int32{30, 250, 1000} {
+		for _, mode := range readModes() {
+			b := newDistantBroker(t, partitions)
+			b.keys = 3
+			for p := range partitions {
+				b.writeKeys(p, 3)
+			}
+			opts := DefaultOptions()
+			opts.MaxRecords = 100
+			mode.set(&opts)
+			want := b.pages(b.engineOf(b), opts, 2)
+			if got := b.pages(b.engineOf(combiningBroker{b}), opts, 2); !slices.Equal(got, want) || b.calls > mode.trips {
+				t.Errorf("%s, %d partitions: %d round trips, want at most %d; same pages: %v",
+					mode.name, partitions, b.calls, mode.trips, slices.Equal(got, want))
+			}
+		}
+	}
+}
+
+func TestNewestOfAWideTopicAreRankedTogether(t *testing.T) {
+	b := newDistantBroker(t, 300)
+	for _, l := range b.logs {
+		l.write(record.CodecNone, 6, 10, 0)
+		l.write(record.CodecNone, 1, 5, 0)
+	}
+	opts := DefaultOptions()
+	opts.MaxRecords, opts.Order = 10, NewestFirst
+	want := b.pages(b.engineOf(b), opts, 1)
+	if got := b.pages(b.engineOf(combiningBroker{b}), opts, 1); !slices.Equal(got, want) || b.calls > 5 {
+		t.Errorf("%d round trips; same pages: %v", b.calls, slices.Equal(got, want))
+	}
+}
+
+func TestPollOfManyShortPartitionsTakesFewRoundTrips(t *testing.T) {
+	b := newDistantBroker(t, 1000)
+	for _, l := range b.logs {
+		l.write(record.CodecNone, 1, 1, 0)
+	}
+	c := newPagedClient(b.pagedBroker, 100)
+	if err := c.poll(b.engineOf(combiningBroker{b})); err != nil || len(c.page) != 100 || b.calls > 3 {
+		t.Errorf("%d records in %d round trips: %v", len(c.page), b.calls, err)
+	}
+	b.calls, c.opts.Latest = 0, true
+	if err := c.poll(b.engineOf(combiningBroker{b})); err != nil || len(c.page) > 0 || b.calls > 2 {
+		t.Errorf("from latest: %d records in %d round trips: %v", len(c.page), b.calls, err)
+	}
+}
+
+func TestReadingAheadKeepsPagesAndTheirBytes(t *testing.T) {
+	for seed := range uint64(20) {
+		for _, mode := range readModes() {
+			random := rand.New(rand.NewPCG(seed, 0))
+			b := newDistantBroker(t, 2+random.Int32N(40))
+			b.keys = 1 + random.Int64N(20)
+			opts := DefaultOptions()
+			opts.MaxRecords, opts.MaxBytes = 1+random.Int64N(300), 1+random.Int64N(200_000)
+			mode.set(&opts)
+			for p := range b.topics[0].Partitions {
+				if opts.Keys {
+					b.writeKeys(p, random.IntN(50))
+				} else {
+					b.log("a", p).write(record.CodecNone, random.IntN(1<<random.IntN(6)), 1+random.IntN(1<<(seed%7)), random.Int64N(3)*int64(seed%2))
+				}
+			}
+			want, bytes := b.pages(b.engineOf(b), opts, 10), b.bytes
+			if got := b.pages(b.engineOf(combiningBroker{b}), opts, 10); !slices.Equal(got, want) || b.bytes > 2*bytes {
+				t.Errorf("%s, seed %d: read %d bytes instead of %d; same pages: %v", mode.name, seed, b.bytes, bytes, slices.Equal(got, want))
+			}
+		}
+	}
+}
+
+func TestLongPartitionsAreNotReadAhead(t *testing.T) {
+	for _, order := range []Order{RoundRobin, OldestFirst} {
+		b := newDistantBroker(t, 30)
+		for _, l := range b.logs {
+			l.write(record.CodecNone, 50, 10, 0)
+		}
+		opts := DefaultOptions()
+		opts.MaxRecords, opts.Order = 100, order
+		b.pages(b.engineOf(b), opts, 50)
+		bytes := b.bytes
+		if b.pages(b.engineOf(combiningBroker{b}), opts, 50); b.bytes > bytes*21/20 {
+			t.Errorf("order %d: read %d bytes instead of %d", order, b.bytes, bytes)
+		}
+	}
+}
+
+// withoutLatest is a leader that leaves the lookup of keys to the reader.
+type withoutLatest struct{ combiningBroker }
+
+func (b withoutLatest) ReadRemote(ctx context.Context, list server.RemoteReads) {
+	list.MaxKeys = 0
+	b.combiningBroker.ReadRemote(ctx, list)
+}
+
+func TestListingKeepsKeysThatAreOverwrittenAfterReadingAhead(t *testing.T) {
+	for _, looksUp := range []bool{true, false} {
+		b := newDistantBroker(t, 3)
+		b.keys = 2
+		for p := range int32(3) {
+			b.writeKeys(p, 2)
+		}
+		b.afterReads = func() { b.writeKeys(2, 1) }
+		var broker Broker = combiningBroker{b}
+		want := transcript{"0/0", "0/1", "1/0", "1/1", "2/0", "2/1"}
+		if !looksUp {
+			broker, want = withoutLatest{combiningBroker{b}}, append(want[:4], "2/1", "2/2")
+		}
+		opts := DefaultOptions()
+		opts.MaxRecords, opts.Keys = 100, true
+		if got := b.pages(b.engineOf(broker), opts, 1); !slices.Equal(got[:len(got)-1], want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func (b combiningBroker) KeyBatch(ctx context.Context, topic string, p int32, _ []byte) (int64, bool, server.ReadResult, error) {
+	res, err := b.Read(ctx, server.ReadRequest{Topic: topic, Partition: p, Offset: 1, MaxBytes: 1})
+	return 1, true, res, err
+}
+
+func TestKeyReadTakesOneRoundTrip(t *testing.T) {
+	b := newDistantBroker(t, 1)
+	b.keys = 3
+	b.writeKeys(0, 3)
+	e := b.engineOf(combiningBroker{b})
+	var got transcript
+	k, err := e.FindKey(t.Context(), "a", 0, []byte("1"))
+	if err == nil {
+		err = e.ReadKeyRecord(t.Context(), b.topics[0], 0, k, nil, &got)
+	}
+	if err != nil || !slices.Equal(got, transcript{"0/1"}) || b.calls != 1 {
+		t.Errorf("%v in %d round trips: %v", got, b.calls, err)
+	}
+}
