@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -321,8 +322,13 @@ type work struct {
 // runCost has the columns of printCloud's table.
 type runCost [9]float64
 
+const machineColumn = 5
+
 // metered runs a load on idle disks with their bandwidth limit.
 func (c *cloudBench) metered(ctx context.Context, metric string, s *cloudCluster, load func() (work, error)) error {
+	if err := s.rest(ctx); err != nil {
+		return err
+	}
 	if s.profile != nil {
 		defer s.profile.bandwidth.Store(0)
 		if err := s.profile.limit(s.nodes, c.bandwidth); err != nil {
@@ -330,6 +336,27 @@ func (c *cloudBench) metered(ctx context.Context, metric string, s *cloudCluster
 		}
 	}
 	return c.meter(ctx, metric, s, load)
+}
+
+// rest waits for writes that earlier work has left running, such as the zeros of a new journal file.
+func (s *cloudCluster) rest(ctx context.Context) error {
+	last := int64(math.MinInt64)
+	return await(ctx, "idle disks", func(context.Context) (bool, error) {
+		var total int64
+		for _, node := range s.nodes {
+			written, err := writtenBytes(node.pid())
+			if err != nil {
+				return false, err
+			}
+			total += written
+		}
+		if total < last+128<<10 {
+			return true, nil
+		}
+		last = total
+		time.Sleep(250 * time.Millisecond)
+		return false, nil
+	})
 }
 
 // meter records the rates of a load and what it used.
@@ -376,17 +403,22 @@ func (c *cloudBench) printCloud(w io.Writer) {
 	c.print(w, time.Since(c.began))
 	fmt.Fprint(w, "\nMedians of each run. Disk bytes are those of the busiest node, and CPU is in % of all cores.\n\n"+
 		"| run | per s | MB/s | disk bytes per payload byte | syncs/s per node | link bytes per payload byte "+
-		"| CPU: machine | servers | relay | supervisors |\n|-|-|-|-|-|-|-|-|-|-|\n")
+		"| CPU: machine | servers | relay | supervisors | |\n|-|-|-|-|-|-|-|-|-|-|-|\n")
 	for _, metric := range c.order {
+		var medians runCost
 		fmt.Fprintf(w, "| %s |", metric)
 		for column := range len(runCost{}) {
 			var values []float64
 			for _, cost := range c.costs[metric] {
 				values = append(values, cost[column])
 			}
-			fmt.Fprintf(w, " %s |", short(median(values)))
+			medians[column] = median(values)
+			fmt.Fprintf(w, " %s |", short(medians[column]))
 		}
-		fmt.Fprintln(w)
+		if medians[machineColumn] >= 85 {
+			fmt.Fprint(w, " CPU saturated")
+		}
+		fmt.Fprintln(w, " |")
 	}
 }
 

@@ -56,7 +56,7 @@ type tailSizes struct {
 // kind of work happens within one run.
 func (c *cloudBench) sizes(r tailRow) tailSizes {
 	if r.profiled {
-		return tailSizes{perSecond: c.bandwidth / 6, journal: 16 << 20, segment: 32 << 20}
+		return tailSizes{perSecond: c.bandwidth / 6, journal: 8 << 20, segment: 32 << 20}
 	}
 	return tailSizes{perSecond: 25e6, journal: defaultJournalBytes, segment: 256 << 20}
 }

@@ -94,7 +94,7 @@ func run(ctx context.Context, args []string) error {
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	standby := flags.Bool("standby", false, "compare a standby with a plain mirror")
 	cloud := flags.Bool("cloud", false, "measure three nodes with a cloud's links and disks; -before adds that binary to each row")
-	bandwidth := flags.Float64("bandwidth", 30, "with -cloud, the disk bandwidth of a node in MB/s")
+	bandwidth := flags.Float64("bandwidth", 20, "with -cloud, the disk bandwidth of a node in MB/s")
 	peers := flags.Bool("peers", true, "with -cloud, also measure NATS and Apache Kafka")
 	rounds := flags.Int("rounds", 0, "with -cloud, the number of rounds; 0 is the default")
 	length := flags.Duration("length", 0, "with -cloud, the length of a measurement; 0 is the default")
