@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/group"
@@ -144,17 +145,39 @@ func (s *shard) Tick() {
 	now := s.c.steady()
 	s.startPruning(now)
 	s.startReadingMarkers()
+	s.activateDue(now)
 	for e := range s.active {
+		delete(s.timed, e)
 		if at := e.g.Deadline(); at > 0 && at <= now {
 			s.apply(e, e.g.Step(now, group.Tick{}))
 		}
 		s.activate(e)
 		switch {
+		case !e.g.Idle(): // only a request or its deadline changes that
+			delete(s.active, e)
+			if at := e.g.Deadline(); at > 0 {
+				s.timed[e], s.due = at, min(s.due, at)
+			}
 		case !e.idle():
 		case e.g.Generation() == 0 && len(e.offsets) == 0:
 			s.remove(e) // nothing of it is stored
 		default:
 			delete(s.active, e)
+		}
+	}
+}
+
+// activateDue makes Tick visit the groups whose deadline has passed. The caller holds s.mu.
+func (s *shard) activateDue(now int64) {
+	if now < s.due {
+		return
+	}
+	s.due = math.MaxInt64
+	for e, at := range s.timed {
+		if at <= now {
+			s.active[e] = struct{}{}
+		} else {
+			s.due = min(s.due, at)
 		}
 	}
 }

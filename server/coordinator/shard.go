@@ -18,8 +18,11 @@ type shard struct {
 
 	mu     sync.Mutex
 	groups map[string]*entry
-	// active holds the groups that are in use, so that Tick costs nothing for the others.
+	// active holds the groups that were used since the last Tick, so that it costs nothing for the others.
 	active map[*entry]struct{}
+	// timed holds the deadlines of the groups that only wait for one. None is before due.
+	timed  map[*entry]int64
+	due    int64
 	acking map[acker]chan struct{} // HTTP members whose ack is being committed; closed when that ends
 	tokens group.Token
 	prune  pruning
@@ -55,7 +58,7 @@ type entry struct {
 func newShard(c *Coordinator, l *shards.Log) *shard {
 	return &shard{
 		Log: l, c: c, groups: map[string]*entry{}, active: map[*entry]struct{}{}, prune: pruning{due: true},
-		acking: map[acker]chan struct{}{}, undecided: undecided{},
+		acking: map[acker]chan struct{}{}, undecided: undecided{}, timed: map[*entry]int64{},
 	}
 }
 
@@ -102,7 +105,7 @@ func (c *Coordinator) checkRoom() error {
 // The memory of a group without its id, and of each offset and member.
 const groupBytes, offsetBytes, memberBytes = 2048, 200, 512
 
-// activate updates the estimate of a group's memory, and makes Tick visit the group until it is idle.
+// activate updates the estimate of a group's memory, and makes Tick visit the group.
 // It ignores a group that has been removed. The caller holds s.mu.
 func (s *shard) activate(e *entry) {
 	if s.groups[e.g.ID()] != e {
@@ -118,6 +121,7 @@ func (s *shard) activate(e *entry) {
 func (s *shard) remove(e *entry) {
 	delete(s.groups, e.g.ID())
 	delete(s.active, e)
+	delete(s.timed, e)
 	s.AddBytes(-e.bytes)
 }
 
