@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/backup/restore"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/broker/clusteradmin"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
@@ -54,6 +55,7 @@ type Broker struct {
 	orphans     orphanChecks
 	keyUses     singleflight.Group // see storeKeyUse
 	sharedBytes atomic.Int64       // in the shared reads of all watches
+	isolated    wake.Broadcast     // see wakeIsolatedWatches
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -135,6 +137,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	}
 	b.entries.Start()
 	b.wg.Go(func() { retry.Every(b.ctx, b.o.Tuning.OrphanInterval, func() { b.AbortOrphans(b.ctx) }) })
+	b.wg.Go(func() { retry.Every(b.ctx, watchInterval, b.wakeIsolatedWatches) })
 	b.wg.Go(b.nodes.KeepRegistered)
 	b.wg.Go(b.nodes.KeepRackPublished)
 	b.wg.Go(func() { b.topicMeta.RunOriginReview(b.ctx, b.cache.DescribeAll) })

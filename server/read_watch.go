@@ -11,7 +11,8 @@ import (
 )
 
 // watchInterval is how often a watch checks its source and drops its shared reads. It ends
-// after a whole interval without listeners, so that consecutive long polls reuse it.
+// after a whole interval without listeners, so that consecutive long polls reuse it. A watch
+// of a quiet partition rests instead, until one of those checks may have a new result.
 const watchInterval = time.Second
 
 // watchTarget is what a watch subscribes to. The watch subscribes again when it changes, because
@@ -69,10 +70,13 @@ func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, tar
 	defer func() { unsubscribe() }()
 	w, tick := part.WatchState(), time.NewTicker(watchInterval)
 	defer tick.Stop()
-	for {
+	var needed, metadata, isolated <-chan struct{} // nil unless the watch rests
+	for changed := true; ; {
+		resting := needed != nil
 		select {
 		case <-changes:
 			w.Notify()
+			changed = true
 		case <-tick.C:
 			if w.EndInterval(&b.sharedBytes) {
 				return
@@ -80,14 +84,37 @@ func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, tar
 			if b.nodes.CutOff() { // see CheckLeader
 				w.Notify()
 			}
+			// A replica that should be the target may fail to open, which nothing reports.
+			if !changed && !b.nodes.Isolated() && (target.replica != nil || !b.replicas.Assigned(part.State())) {
+				needed = w.Rest()
+			}
+			changed = false
+			if needed != nil {
+				metadata, isolated = b.meta.Changed(), b.isolated.Next()
+				tick.Stop()
+			}
+		case <-needed:
+		case <-metadata:
+		case <-isolated:
 		case <-b.draining:
 			return
+		}
+		if resting {
+			needed, metadata, isolated = nil, nil, nil
+			tick.Reset(watchInterval)
 		}
 		if next := b.currentTarget(e, part); next != target {
 			unsubscribe()
 			target, unsubscribe = next, b.subscribeTo(next, e, part, changes)
 			wake.Signal(changes)
 		}
+	}
+}
+
+// wakeIsolatedWatches checks for all resting watches whether this node has lost the controller.
+func (b *Broker) wakeIsolatedWatches() {
+	if b.nodes.Isolated() {
+		b.isolated.Wake()
 	}
 }
 

@@ -39,7 +39,7 @@ type Leader struct {
 	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
 	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
 	scanSlots   chan struct{} // limits those that filter in the background
-	added       chan struct{} // signals that led has grown
+	scheduled   chan struct{} // signals that wakeAt is no longer delivery.Never
 	watchers    watchers
 	memory      delayMemory
 
@@ -63,7 +63,7 @@ type ledQueue struct {
 func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits permitSource) *Leader {
 	l := &Leader{
 		o: o, catalog: catalog, states: states, logs: o.Cluster.LedLogs(),
-		letterSlots: make(chan struct{}, maxLetterWriters), added: make(chan struct{}, 1),
+		letterSlots: make(chan struct{}, maxLetterWriters), scheduled: make(chan struct{}, 1),
 		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{},
 		requestPermits: permits, scanSlots: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
 	}
@@ -172,7 +172,6 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 		l.led[id] = p
 		l.memory.partitions.Add(1)
 		l.wg.Go(p.load)
-		wake.Signal(l.added)
 	}
 	return l.led[id], nil
 }

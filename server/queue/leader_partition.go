@@ -78,6 +78,7 @@ type ledPartition struct {
 
 	matches    *server.MatchWatch // nil: the partition examines every record
 	idle       bool               // matches reports the next record that needs to be examined
+	quiet      bool               // the last sweep found isQuiet, and no new record
 	unwatchLog func()             // see watchLog
 	retention  time.Duration      // of the topic, at the last sweep
 

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
@@ -18,8 +19,9 @@ const (
 	// sweepInterval is how soon a partition without requests notices a change of its leader or log.
 	sweepInterval  = time.Second
 	forgetInterval = time.Minute
-	// fullSweeps is how often, in sweeps, all partitions are visited although nothing has changed.
-	fullSweeps = 10
+	// fullSweeps is how often, in sweeps, partitions are visited although nothing has changed. For those
+	// that are quiet, it is quietSweeps.
+	fullSweeps, quietSweeps = 10, 60
 	// idlePerSweep is about how many idle partitions a sweep tends, unless fullSweeps requires more.
 	idlePerSweep = 100
 	// maxBackgroundLoads limits the states that a node loads at once without a request for them.
@@ -30,25 +32,15 @@ func (p *ledPartition) isLoaded() bool {
 	return wake.Closed(p.loaded)
 }
 
-// runClock expires locks and ends delays in all partitions. It sleeps while there are none.
+// runClock expires locks and ends delays in all partitions. It sleeps while none has a deadline.
 func (l *Leader) runClock() {
-	timer := time.NewTimer(clockInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-l.added:
-		case <-l.ctx.Done():
-			return
-		}
+	for retry.Sleep(l.ctx, clockInterval) {
 		if now := l.o.Now().UnixNano(); l.wakeAt.Load() <= now {
 			l.wakeDue(now)
 		}
-		l.mu.RLock()
-		if len(l.led) > 0 {
-			timer.Reset(clockInterval)
+		if l.wakeAt.Load() == delivery.Never {
+			wake.Wait(l.ctx, l.scheduled)
 		}
-		l.mu.RUnlock()
 	}
 }
 
@@ -69,8 +61,12 @@ func (l *Leader) wakeDue(now int64) {
 
 // wakeBy makes the clock visit the partitions no later than a time.
 func (l *Leader) wakeBy(at int64) {
-	for old := l.wakeAt.Load(); at < old && !l.wakeAt.CompareAndSwap(old, at); {
+	old := l.wakeAt.Load()
+	for at < old && !l.wakeAt.CompareAndSwap(old, at) {
 		old = l.wakeAt.Load()
+	}
+	if at < old && old == delivery.Never {
+		wake.Signal(l.scheduled)
 	}
 }
 
@@ -90,25 +86,31 @@ func (l *Leader) runSweeps() {
 	}
 	changed, metadata := l.catalog.Changed(), l.o.Cluster.MetadataChanged()
 	for sweep := 0; ; sweep++ {
+		all := true
 		select {
 		case <-tick.C:
 			start(&tending, l.tendAll)
 			start(&recovering, l.recoverOwners)
-			if sweep%fullSweeps != 0 && !wake.Closed(metadata) && !l.unloaded.Load() {
+			all = sweep%quietSweeps == 0 || wake.Closed(metadata) || l.unloaded.Load()
+			if !all && sweep%fullSweeps != 0 {
 				continue
 			}
 		case <-changed:
 		case <-l.ctx.Done():
 			return
 		}
-		changed, metadata = l.catalog.Changed(), l.o.Cluster.MetadataChanged()
-		for _, p := range l.all() {
+		if all {
+			changed, metadata = l.catalog.Changed(), l.o.Cluster.MetadataChanged()
+		}
+		for _, p := range l.where(func(p *ledPartition) bool { return all || p.rests.Load() < fullSweeps }) {
 			if !p.stopIfSuperseded() && p.isLoaded() && p.enter() == nil { // applies new settings
 				p.leave()
 			}
 		}
-		l.unloaded.Store(true) // in case an earlier loadAll is still running
-		start(&loading, l.loadAll)
+		if all {
+			l.unloaded.Store(true) // in case an earlier loadAll is still running
+			start(&loading, l.loadAll)
+		}
 	}
 }
 
@@ -154,10 +156,17 @@ func (p *ledPartition) tend() {
 	if p.enter() != nil {
 		return
 	}
-	p.rests.Store(min(p.l.dispatched.Load()/idlePerSweep, fullSweeps-1)) // first, so that a new record cancels it
+	// The rest and the watch come before the log is read, so that a new record cancels the rest.
+	if p.quiet {
+		p.rests.Store(fullSweeps + quietSweeps)
+	} else {
+		p.rests.Store(min(p.l.dispatched.Load()/idlePerSweep, fullSweeps-1))
+	}
 	p.cache.sweep()
 	_ = p.watchLog() // the partition stops if its topic is gone
-	if seen := p.end; p.refresh() == nil {
+	seen, watched := p.end, p.quiet && p.unwatchLog != nil
+	p.quiet = false
+	if p.refresh() == nil {
 		if p.idle { // the dispatcher is about to examine the rest
 			p.end = min(p.end, max(seen, p.state.Next()))
 		}
@@ -165,8 +174,9 @@ func (p *ledPartition) tend() {
 		p.examineInBackground(1)
 		p.followRemovals()
 		p.state.Maintain(p.newRereader(true))
+		p.quiet = p.end == seen && p.isQuiet()
 	}
-	if !p.mayRest() {
+	if !(watched && p.quiet) && !p.mayRest() {
 		p.rests.Store(0)
 	}
 	forget := p.now >= p.forgetNext
@@ -177,4 +187,10 @@ func (p *ledPartition) tend() {
 	if forget {
 		p.forgetDead(p.ctx)
 	}
+}
+
+// isQuiet reports whether sweeps have nothing to do until the log or the metadata changes.
+func (p *ledPartition) isQuiet() bool {
+	_, unfinished := p.state.NextUnfinished(0)
+	return !unfinished && p.state.Next() >= p.end && len(p.cache.chunks) == 0 && p.filter == nil && !p.queue.Settings.Paused
 }

@@ -65,10 +65,10 @@ func (l *Leader) Watch(ctx context.Context, id Partition, changed func()) (cance
 	return func() { l.watchers.remove(id, &changed) }, nil
 }
 
-// watchLog starts or ends the watch of all changes of the log, depending on whether a watcher needs it.
+// watchLog starts or ends the watch of all changes of the log, depending on whether a watcher or a rest needs it.
 func (p *ledPartition) watchLog() (err error) {
 	paused := p.queue != nil && p.queue.Settings.Paused
-	switch needed := p.stopped == nil && p.matches == nil && !paused && p.l.watchers.has(p.id); {
+	switch needed := p.stopped == nil && p.matches == nil && !paused && (p.quiet || p.l.watchers.has(p.id)); {
 	case needed && p.unwatchLog == nil:
 		p.unwatchLog, err = p.l.o.Cluster.Watch(p.topic, p.id.Index, p.logChanged)
 	case !needed && p.unwatchLog != nil:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/queue/internal/pace"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
@@ -16,7 +17,8 @@ type Service struct {
 	states   *statelog.Store
 	router   route.Router[controlRequest, controlResponse]
 	limiters limiters
-	signers  sync.Pool // of *receiptSigner
+	signers  sync.Pool      // of *receiptSigner
+	cutOff   wake.Broadcast // wakes the waiting requests every cutOffCheck while the node is cut off
 
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc

@@ -66,6 +66,8 @@ func (s *Service) lookupID(name string, id ID) (*Queue, error) {
 func (s *Service) followMetadata() {
 	idle := time.NewTicker(idleInterval)
 	defer idle.Stop()
+	check := time.NewTicker(cutOffCheck)
+	defer check.Stop()
 	for changed := s.o.Cluster.MetadataChanged(); ; {
 		select {
 		case <-changed:
@@ -78,6 +80,10 @@ func (s *Service) followMetadata() {
 				a.receivers.refreshIfWaiting()
 			}
 			retry.Sleep(s.ctx, refreshPause)
+		case <-check.C:
+			if s.o.Cluster.CutOff() {
+				s.cutOff.Wake()
+			}
 		case <-idle.C:
 			s.dropIdle()
 			s.dropLimiters()

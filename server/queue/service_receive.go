@@ -374,27 +374,20 @@ func (c *receiveCall) wait(ctx context.Context, generation uint32) bool {
 	defer c.receivers.dequeue(place)
 	timeout := time.NewTimer(time.Until(c.deadline))
 	defer timeout.Stop()
-	check := time.NewTicker(cutOffCheck)
-	defer check.Stop()
-	for {
-		select {
-		case <-woken:
-			return true
-		case reply := <-c.replies:
-			c.handle(reply)
-			return true
-		case <-check.C:
-			if c.s.o.Cluster.CutOff() {
-				return true
-			}
-			continue // it keeps its place among the waiting requests
-		case <-timeout.C:
-		case <-ctx.Done():
-		case <-c.s.o.Cluster.Draining():
-		case <-c.s.ctx.Done():
-		}
-		return false
+	select {
+	case <-woken:
+		return true
+	case reply := <-c.replies:
+		c.handle(reply)
+		return true
+	case <-c.s.cutOff.Next():
+		return true
+	case <-timeout.C:
+	case <-ctx.Done():
+	case <-c.s.o.Cluster.Draining():
+	case <-c.s.ctx.Done():
 	}
+	return false
 }
 
 func (c *receiveCall) abandonCalls() {

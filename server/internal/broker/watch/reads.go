@@ -25,6 +25,8 @@ type sharedReads struct {
 	// dispatchers count as one listener each, but their subscribers read too.
 	dispatchers dispatch.Set
 
+	needsInterval wake.Broadcast // see Watch.Rest
+
 	mu      sync.Mutex // not the watch's: readers start while it still notifies others
 	list    []*sharedRead
 	changes uint64 // notifications so far
@@ -117,6 +119,7 @@ func (s *sharedReads) join(req domain.ReadRequest, total *atomic.Int64) (*shared
 	}
 	r := &sharedRead{req: req, changes: s.changes, done: make(chan struct{})}
 	s.list = append(s.list, r)
+	s.needsInterval.Wake()
 	return r, OwnRead
 }
 

@@ -44,6 +44,9 @@ func (w *Watch) Listen(changed, start func()) (cancel func()) {
 		delete(w.listeners, &changed)
 		w.Reads.readers.Store(int32(len(w.listeners)))
 		w.used = true
+		if len(w.listeners) == 0 {
+			w.Reads.needsInterval.Wake()
+		}
 	}
 }
 
@@ -70,4 +73,16 @@ func (w *Watch) EndInterval(total *atomic.Int64) (stopped bool) {
 	}
 	w.used = false
 	return !w.running
+}
+
+// Rest returns a channel that is closed when EndInterval has work again, or nil if it has some now.
+func (w *Watch) Rest() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.Reads.mu.Lock()
+	defer w.Reads.mu.Unlock()
+	if len(w.listeners) == 0 || len(w.Reads.list) > 0 {
+		return nil
+	}
+	return w.Reads.needsInterval.Next()
 }
