@@ -89,7 +89,7 @@ func run(ctx context.Context, args []string) error {
 	pom := flags.String("pom", "../../kafka/compat/testdata/pom.xml", "what Maven fetches")
 	tracing := flags.Bool("tracing", false, "measure what tracing costs")
 	before := flags.String("before", "", "the binary of another release: compare what records cost both")
-	queues := flags.Bool("queues", false, "measure only filter and schedules; with -before, also jobs and push on both binaries")
+	queues := flags.Bool("queues", false, "measure only filter, schedules and idle; with -before, also jobs and push on both binaries")
 	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also writes without an index on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	standby := flags.Bool("standby", false, "compare a standby with a plain mirror")

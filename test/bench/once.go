@@ -31,6 +31,8 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"push", b.pushes},
 		{"filter", b.filters},
 		{"schedules", b.idleSchedules},
+		{"idle/queues", b.idleQueues},
+		{"idle/groups", b.idleGroups},
 		{"schemas", b.schemas},
 		{"merge", b.merges},
 		{"store", b.objectStore},

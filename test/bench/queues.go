@@ -18,7 +18,9 @@ func (b *bench) runQueues(ctx context.Context, before string) error {
 				return err
 			}
 		}
-		return b.runWanted(ctx, servers{}, []workload{{"filter", b.filters}, {"schedules", b.idleSchedules}})
+		return b.runWanted(ctx, servers{}, []workload{
+			{"filter", b.filters}, {"schedules", b.idleSchedules}, {"idle/queues", b.idleQueues}, {"idle/groups", b.idleGroups},
+		})
 	})
 	if err != nil {
 		return err

@@ -86,6 +86,7 @@ func goals() []goal {
 		beforeGoals(),
 		filterGoals(),
 		scheduleGoals(),
+		idleConsumerGoals(),
 		schemaGoals(),
 		mergeGoals(),
 		storeGoals(),
