@@ -144,7 +144,7 @@ type Coordinator struct {
 	clock   *shards.Clock
 	shards  *shards.Set[*shard]
 	router  route.Router[call, reply] // NewFront adds the Cluster
-	markers *batcher[markerQueue, Marker, markResult]
+	markers *batcher[markerQueue, queuedMarker, markResult]
 	slow    slowPartitions
 	stalls  stalls
 	metrics *metrics

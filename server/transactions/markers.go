@@ -15,10 +15,12 @@ import (
 const (
 	// offsetsTopic is where groups keep their offsets; see Options.Ended.
 	offsetsTopic = "__consumer_offsets"
-	// markWait is how long a batch of markers waits for its slowest partition. slowWait
-	// applies instead to a batch for slowPartitions.
+	// A batch of markers waits at least markWait for its slowest partition. slowWait is the
+	// limit, and applies to a batch for slowPartitions.
 	markWait = 100 * time.Millisecond
 	slowWait = time.Second
+	// markFactor is how many times as long as its decision a marker may take on a healthy partition.
+	markFactor = 4
 	// The pause before a marker is sent again doubles from leastPause to mostPause.
 	leastPause = 10 * time.Millisecond
 	mostPause  = time.Second
@@ -28,6 +30,12 @@ const (
 type Marker struct {
 	txn.Partition
 	record.Marker
+}
+
+// queuedMarker is a marker with the time that the coordinator's log took to commit its decision.
+type queuedMarker struct {
+	Marker
+	decisionTook time.Duration
 }
 
 // markResult tells whether a marker is committed, and if it was rejected, why.
@@ -69,7 +77,7 @@ func (s *slowPartitions) set(p txn.Partition, slow bool) {
 }
 
 // mark has the markers of a transaction written, whose decision is committed.
-func (s *shard) mark(t *txn.Txn) {
+func (s *shard) mark(t *txn.Txn, decisionTook time.Duration) {
 	began := s.c.clock.Steady()
 	var left atomic.Int64
 	left.Store(int64(len(t.Partitions)))
@@ -77,7 +85,8 @@ func (s *shard) mark(t *txn.Txn) {
 		s.Go(func() {
 			s.c.metrics.pending.Inc()
 			defer s.c.metrics.pending.Dec()
-			if !s.deliver(Marker{p, t.Marker()}, own(t.ID) && !t.State.Commits()) || left.Add(-1) > 0 {
+			m := queuedMarker{Marker{p, t.Marker()}, decisionTook}
+			if !s.deliver(m, own(t.ID) && !t.State.Commits()) || left.Add(-1) > 0 {
 				return
 			}
 			s.c.metrics.ends.Observe(float64(s.c.clock.Steady()-began) / 1000)
@@ -106,7 +115,7 @@ func (s *shard) rest(pause *time.Duration) bool {
 
 // deliver sends a marker until its partition has it, or is absent. It is false if
 // another coordinator has to go on. abortsRequest: the marker is that of a rejected request.
-func (s *shard) deliver(m Marker, abortsRequest bool) bool {
+func (s *shard) deliver(m queuedMarker, abortsRequest bool) bool {
 	c := s.c
 	pause, stalled := leastPause, false
 	defer func() {
@@ -143,8 +152,13 @@ func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 }
 
 // sendMarkers sends markers to the leader of their partitions, which reports whether each is committed.
-func (c *Coordinator) sendMarkers(to markerQueue, list []Marker) ([]markResult, error) {
-	wait := markWait
+// The wait follows the cluster's latency, or each marker of a slow cluster would have to be sent twice.
+func (c *Coordinator) sendMarkers(to markerQueue, queued []queuedMarker) ([]markResult, error) {
+	list, wait := make([]Marker, len(queued)), slowWait
+	for i, m := range queued {
+		list[i] = m.Marker
+		wait = min(wait, max(markWait, markFactor*m.decisionTook))
+	}
 	if to.slow {
 		wait = slowWait
 	}

@@ -52,7 +52,7 @@ func (r replayed) Finish() {
 			s.active[e] = struct{}{}
 		}
 		if e.t.State.Preparing() {
-			s.mark(e.t)
+			s.mark(e.t, 0)
 		}
 	}
 	for id, q := range s.requests {

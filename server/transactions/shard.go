@@ -191,14 +191,16 @@ func (w *turn) write() error {
 	for i := range w.items {
 		w.items[i].apply(txn.Number{Epoch: pending.LeaderEpoch(), Offset: pending.Offset() + int64(i) + 1}, done)
 	}
+	began := s.c.clock.Steady()
 	s.Go(func() {
 		if _, done.err = s.Await(pending); done.err != nil {
 			s.Drop() // whether the log has it is not known
 		}
+		took := time.Duration(s.c.clock.Steady()-began) * time.Millisecond
 		close(done.done)
 		for _, t := range w.ended {
 			if done.err == nil {
-				s.mark(t)
+				s.mark(t, took)
 			}
 		}
 	})
