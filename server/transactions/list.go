@@ -75,6 +75,7 @@ func (c *Coordinator) lookUp(ctx context.Context, l Lookup) (d Description, err 
 	}
 	s.mu.Lock()
 	e, q := s.find(l)
+	s.writeCompleted()
 	newest := s.newest
 	switch {
 	case e != nil:

@@ -90,6 +90,10 @@ func (s *shard) mark(t *txn.Txn, decisionTook time.Duration) {
 				return
 			}
 			s.c.metrics.ends.Observe(float64(s.c.clock.Steady()-began) / 1000)
+			if own(t.ID) {
+				s.complete(t)
+				return
+			}
 			pause := leastPause
 			for { // its log may be full, or lack replicas
 				if _, err := s.decide(t.ID, -1, txn.Marked{Number: t.Number}); err == nil || !s.rest(&pause) {
@@ -97,6 +101,28 @@ func (s *shard) mark(t *txn.Txn, decisionTook time.Duration) {
 				}
 			}
 		})
+	}
+}
+
+// complete ends the transaction of a request, whose markers are committed, and leaves its record to the
+// shard's next write or tick. A write now would start a commit cycle just as the client sends its next
+// request, which would then wait for two syncs. If the record is lost, the markers are sent again.
+func (s *shard) complete(t *txn.Txn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entry(t.ID)
+	if o := s.c.o.Rules.Step(e.t, s.c.clock.Steady(), -1, txn.Marked{Number: t.Number}); o.Next != nil {
+		e.t = o.Next
+		s.moved(e, t.State)
+		s.completed = append(s.completed, o.Next)
+	}
+}
+
+// writeCompleted writes the records that complete has left. After a failure they stay for the next
+// write. Called with mu held.
+func (s *shard) writeCompleted() {
+	if len(s.completed) > 0 {
+		_ = (&turn{s: s}).append()
 	}
 }
 

@@ -83,6 +83,7 @@ func (s *shard) listRequests(ctx context.Context, l *Listing) ([]Description, er
 		d.Partitions, d.Request = nil, &Told{Owner: q.Owner, Committed: q.Committed, Changed: q.Changed + ahead}
 		list = append(list, d)
 	}
+	s.writeCompleted()
 	newest := s.newest
 	s.mu.Unlock()
 	if len(list) == 0 {

@@ -215,7 +215,7 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 // their way; then nil. Called with mu held.
 func (s *shard) going(q *request) *txn.Txn {
 	e := s.ids[q.Name]
-	if q.Committed && (e == nil || e.t.Number.Offset != q.place) { // the record of the decision is the one before
+	if q.Committed && (e == nil || e.t.State.Idle() || e.t.Number.Offset != q.place) { // the record of the decision is the one before
 		return nil
 	}
 	return e.t

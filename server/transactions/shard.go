@@ -31,6 +31,8 @@ type shard struct {
 	unnamed  []*request // as order: those without an id of their client's
 	own      []*entry   // ids that carry requests out
 	names    int        // of such ids that were tried
+
+	completed []*txn.Txn // whose records are not written yet; at most one for each of own
 }
 
 // entry is one transactional id.
@@ -169,9 +171,17 @@ func (w *turn) write() error {
 	if len(w.items) == 0 {
 		return nil
 	}
+	return w.append()
+}
+
+// append writes s.completed and then the records of the turn, in one batch. Called with mu held.
+func (w *turn) append() error {
 	s := w.s
 	pending, err := s.Write(func(b *record.Builder, now int64) {
 		ahead := now - s.c.clock.Steady()
+		for _, t := range s.completed {
+			b.Append(now, txn.Key(t.ID), t.Value(ahead), nil)
+		}
 		for _, i := range w.items {
 			var value []byte
 			if i.value != nil {
@@ -187,9 +197,10 @@ func (w *turn) write() error {
 		return err
 	}
 	done := &write{done: make(chan struct{})}
-	s.newest = done
+	first := pending.Offset() + int64(len(s.completed))
+	s.newest, s.completed = done, nil
 	for i := range w.items {
-		w.items[i].apply(txn.Number{Epoch: pending.LeaderEpoch(), Offset: pending.Offset() + int64(i) + 1}, done)
+		w.items[i].apply(txn.Number{Epoch: pending.LeaderEpoch(), Offset: first + int64(i) + 1}, done)
 	}
 	began := s.c.clock.Steady()
 	s.Go(func() {
@@ -322,6 +333,7 @@ func (s *shard) confirm(ctx context.Context) error {
 func (s *shard) Tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.writeCompleted()
 	now := s.c.clock.Steady()
 	for e := range s.active {
 		if e.t.State != txn.Ongoing || e.expires {

@@ -1,6 +1,7 @@
 package transactions_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
@@ -43,6 +45,8 @@ type world struct {
 	mixed atomic.Bool
 	// absent is Options.Absent of the next coordinator.
 	absent func(context.Context, string, int32) bool
+	// logs, if set, is Options.Logs of the next coordinator.
+	logs shard.Logs
 }
 
 func newWorld(t testing.TB, opts ...servertest.Option) *world {
@@ -105,7 +109,7 @@ func (w *world) open(marks transactions.Marks) *transactions.Coordinator {
 	began, behind := time.Now(), w.behind
 	c := transactions.New(transactions.Options{
 		Owners: func() bool { return !w.mixed.Load() }, Absent: w.absent,
-		Topics: w.n.Broker, Logs: w.n.Broker.LedLogs(), Marks: marks, Node: 1, Partitions: 2, MaxRequests: 16,
+		Topics: w.n.Broker, Logs: cmp.Or[shard.Logs](w.logs, w.n.Broker.LedLogs()), Marks: marks, Node: 1, Partitions: 2, MaxRequests: 16,
 		Epoch: w.epoch.Load, Gone: func(epoch uint64) bool { return epoch == w.lost.Load() },
 		Now: func() time.Time {
 			if behind == 0 {
