@@ -56,7 +56,6 @@ type cloudCluster struct {
 	kafka   *kafkaServer
 	dirs    []string
 	hasJobs bool
-	aged    bool
 }
 
 func (s *cloudCluster) close() {
@@ -90,6 +89,9 @@ func (c *cloudBench) run(ctx context.Context, before string, rounds int, length 
 	if c.short {
 		c.rounds, c.tailRounds, c.length = cmp.Or(rounds, 2), cmp.Or(rounds, 1), cmp.Or(length, 2*time.Second)
 	}
+	if c.only == "" { // Each tail row needs a new cluster in each round, which takes long.
+		c.tailRounds = cmp.Or(rounds, 1)
+	}
 	phases := [][]cloudRow{c.natsRows(), c.kafkaRows(), c.batchRows(), c.catchUpRows()}
 	if err := c.checkNames(slices.Concat(phases...)); err != nil {
 		return err
@@ -97,6 +99,9 @@ func (c *cloudBench) run(ctx context.Context, before string, rounds int, length 
 	c.began, c.costs, c.goals = time.Now(), make(map[string][]runCost), c.profileGoals()
 	c.say("the cloud profile, %d rounds of %v in %s", c.rounds, c.length, c.dir)
 	defer c.printCloud(os.Stdout) // What was measured before a failure is printed too.
+	if err := c.writeBodies(); err != nil {
+		return err
+	}
 	if err := c.runPhases(ctx, phases); err != nil {
 		return err
 	}
@@ -133,7 +138,7 @@ func (c *cloudBench) runPhases(ctx context.Context, phases [][]cloudRow) error {
 			continue
 		}
 		for _, build := range c.builds[len(ours):] {
-			s, err := c.startBuild(ctx, build, true)
+			s, err := c.startBuild(ctx, build, true, defaultJournalBytes)
 			if err != nil {
 				return fmt.Errorf("%s: %w", build.name, err)
 			}
@@ -198,8 +203,9 @@ func (c *cloudBench) addGoals(row string, goals ...goal) {
 }
 
 // startBuild starts Chronik, under the profile or on the machine's own disk and links.
-func (c *cloudBench) startBuild(ctx context.Context, build build, profiled bool, flags ...string) (s *cloudCluster, err error) {
+func (c *cloudBench) startBuild(ctx context.Context, build build, profiled bool, journalBytes int64, flags ...string) (s *cloudCluster, err error) {
 	c.started++
+	flags = append(flags, fmt.Sprint("--journal-bytes=", journalBytes))
 	name := fmt.Sprintf("%s%d-", build.name, c.started)
 	s = &cloudCluster{name: build.name}
 	if profiled {
@@ -216,24 +222,14 @@ func (c *cloudBench) startBuild(ctx context.Context, build build, profiled bool,
 		c.say("%s: process %d, http://%s", p.name, p.pid(), p.address)
 		s.dirs = append(s.dirs, c.file("data-"+p.name))
 	}
-	return s, c.writeBodies()
-}
-
-// age writes until the journal reuses its files. A new node also fills new ones with zeros, which would take
-// much of a short run's bandwidth.
-func (c *cloudBench) age(ctx context.Context, s *cloudCluster) error {
-	if s.trio == nil || s.aged {
-		return nil
+	// Until the journal reuses its files, it also fills new ones with zeros, which would take much of a short
+	// run's bandwidth. Few clients keep the cycles small enough for the journal. The topic stays, because its
+	// deletion would disturb the first run.
+	leader, err := s.trio.createWith(ctx, "aging", nil)
+	if err != nil {
+		return nil, err
 	}
-	s.aged = true
-	return c.onLeader(ctx, s, func(topic string, leader *process) error {
-		return c.fillJournal(leader, topic, defaultJournalBytes)
-	})
-}
-
-// fillJournal has few clients, which keeps the commit cycles small enough for the journal.
-func (c *cloudBench) fillJournal(leader *process, topic string, fileBytes int64) error {
-	return c.fillExactly(leader, topic, fileBytes*7/2, 4)
+	return s, c.fillExactly(leader, "aging", journalBytes*7/2, 4)
 }
 
 // defaultJournalBytes is the default of --journal-bytes.
@@ -398,8 +394,8 @@ func (c *cloudBench) meter(ctx context.Context, metric string, s *cloudCluster, 
 }
 
 func (c *cloudBench) printCloud(w io.Writer) {
-	fmt.Fprintf(w, "Cloud profile: %v round trips between nodes, %v per sync, %s MB/s per disk.\n", cloudRoundTrip, cloudSync,
-		short(float64(c.bandwidth)/1e6))
+	fmt.Fprintf(w, "Cloud profile: %v round trips between nodes, %v per sync, %s MB/s per disk. Rounds of tail rows: %d.\n", cloudRoundTrip, cloudSync,
+		short(float64(c.bandwidth)/1e6), c.tailRounds)
 	c.print(w, time.Since(c.began))
 	fmt.Fprint(w, "\nMedians of each run. Disk bytes are those of the busiest node, and CPU is in % of all cores.\n\n"+
 		"| run | per s | MB/s | disk bytes per payload byte | syncs/s per node | link bytes per payload byte "+

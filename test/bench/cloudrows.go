@@ -202,9 +202,6 @@ func (c *cloudBench) warmKafka(ctx context.Context, s *cloudCluster) error {
 }
 
 func (c *cloudBench) cloudProduce(ctx context.Context, metric string, s *cloudCluster, shape cell) error {
-	if err := c.age(ctx, s); err != nil {
-		return err
-	}
 	return c.onKafkaTopic(ctx, s, shape, func(plan kafkaPlan) error {
 		// Followers begin to fetch, and servers open their files, before the measurement.
 		if err := s.kafka.touch(ctx, plan.topic, shape.partitions); err != nil {
@@ -221,9 +218,6 @@ func (c *cloudBench) batchRows() (rows []cloudRow) {
 	for _, clients := range []int{4, 16} {
 		name := fmt.Sprint("batch/", clients)
 		rows = append(rows, cloudRow{name, nil, func(ctx context.Context, metric string, s *cloudCluster) error {
-			if err := c.age(ctx, s); err != nil {
-				return err
-			}
 			return c.onLeader(ctx, s, func(topic string, leader *process) error {
 				plan := c.batchPlan(topic)
 				plan.Address, plan.Connections, plan.Duration = leader.address, clients, c.length
@@ -273,6 +267,12 @@ func (c *cloudBench) cloudCatchUp(ctx context.Context, metric string, s *cloudCl
 		if err := c.fillExactly(leader, topic, size, 16); err != nil {
 			return err
 		}
+		// Every node has a replica of every topic, so the follower's logs grow to the size of the leader's.
+		const logBytes = "chronik_store_log_bytes"
+		whole, err := nodeMetric(ctx, leader, logBytes)
+		if err != nil {
+			return err
+		}
 		s.profile.bandwidth.Store(catchUpBandwidth)
 		defer s.profile.bandwidth.Store(0)
 		s.profile.setRoundTrip(roundTrip)
@@ -280,21 +280,21 @@ func (c *cloudBench) cloudCatchUp(ctx context.Context, metric string, s *cloudCl
 		if err := c.startMember(s.trio, follower); err != nil {
 			return err
 		}
-		reach := func(least int64) (got float64, err error) {
+		reach := func(missing int64) (got float64, err error) {
 			err = await(ctx, "the follower's catch-up", func(ctx context.Context) (bool, error) {
 				time.Sleep(10 * time.Millisecond) // Scraping more often would take CPU from the nodes.
-				got, err = nodeMetric(ctx, s.nodes[follower], "chronik_store_log_bytes")
-				return got >= float64(least), err
+				got, err = nodeMetric(ctx, s.nodes[follower], logBytes)
+				return got >= whole-float64(missing), err
 			})
 			return got, err
 		}
-		first, err := reach(size / 10)
+		first, err := reach(size * 9 / 10)
 		if err != nil {
 			return err
 		}
 		from := time.Now()
 		err = c.meter(ctx, metric, s, func() (work, error) {
-			last, err := reach(size)
+			last, err := reach(size / 100)
 			return work{count: last - first, size: 1, seconds: time.Since(from).Seconds()}, err
 		})
 		return errors.Join(err, s.trio.waitInSync(ctx, at, topic, clusterSize), s.nodes[follower].readyHTTP(ctx, "/readyz"))

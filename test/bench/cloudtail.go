@@ -96,7 +96,7 @@ func (c *cloudBench) runTails(ctx context.Context) error {
 func (c *cloudBench) tail(ctx context.Context, r tailRow, build build, flags ...string) error {
 	metric, sizes := r.name+" "+build.name, c.sizes(r)
 	c.say("%s, %.0f s so far", metric, time.Since(c.began).Seconds())
-	s, err := c.startBuild(ctx, build, r.profiled, append(flags, "--retention-check-interval=1s", fmt.Sprint("--journal-bytes=", sizes.journal))...)
+	s, err := c.startBuild(ctx, build, r.profiled, sizes.journal, append(flags, "--retention-check-interval=1s")...)
 	if err != nil {
 		return err
 	}
@@ -157,20 +157,16 @@ func (r tailRow) settle(ctx context.Context, s *cloudCluster) (err error) {
 // prepareBackground fills the other topics, and returns what runs beside the small writes.
 func (c *cloudBench) prepareBackground(ctx context.Context, r tailRow, s *cloudCluster) (background []func() error, err error) {
 	sizes := c.sizes(r)
-	// This topic stays, because its deletion would be background work too.
-	leader, err := s.trio.createWith(ctx, "old", nil)
-	if err != nil {
-		return nil, err
-	}
 	if r.deletion {
+		leader, err := s.trio.createWith(ctx, "old", nil)
+		if err != nil {
+			return nil, err
+		}
 		size := int64(2 << 30)
 		if c.short {
 			size /= 2
 		}
 		return []func() error{func() error { return deleteTopic(ctx, leader, "old") }}, c.fillExactly(leader, "old", size, 16)
-	}
-	if err := c.fillJournal(leader, "old", sizes.journal); err != nil {
-		return nil, err
 	}
 	feed := func(leader *process, topic string, perSecond int64, batch func() []byte) {
 		plan := c.batchPlan(topic)
@@ -186,14 +182,14 @@ func (c *cloudBench) prepareBackground(ctx context.Context, r tailRow, s *cloudC
 			share /= 3
 		}
 		plain -= share
-		leader, err := s.trio.createWith(ctx, "compacted", map[string]string{"cleanup.policy": "compact", "segment.bytes": fmt.Sprint(sizes.segment / 16)})
+		leader, err := s.trio.createWith(ctx, "compacted", map[string]string{"cleanup.policy": "compact", "segment.bytes": fmt.Sprint(sizes.segment / 32)})
 		if err != nil {
 			return nil, err
 		}
 		random, keys, values := rand.New(rand.NewPCG(1, 2)), make([][]byte, batchRecords), slices.Repeat([][]byte{value}, batchRecords)
 		feed(leader, "compacted", share, func() []byte {
 			for i := range keys { // Random keys leave records in each segment, which must then be copied.
-				keys[i] = strconv.AppendInt(keys[i][:0], random.Int64N(sizes.segment/8/largeValue), 10)
+				keys[i] = strconv.AppendInt(keys[i][:0], random.Int64N(sizes.segment/16/largeValue), 10)
 			}
 			return keyedBatch(keys, values)
 		})
@@ -205,7 +201,8 @@ func (c *cloudBench) prepareBackground(ctx context.Context, r tailRow, s *cloudC
 	if r.retention {
 		configs["retention.bytes"] = fmt.Sprint(sizes.segment / 4)
 	}
-	if leader, err = s.trio.createWith(ctx, "plain", configs); err != nil {
+	leader, err := s.trio.createWith(ctx, "plain", configs)
+	if err != nil {
 		return nil, err
 	}
 	batch := recordBatch(batchRecords, value)
