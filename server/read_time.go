@@ -239,21 +239,31 @@ type timeTarget struct {
 	out   *TimeLookup
 }
 
+// parallelTimeCalls limits the calls that one request has in flight to a leader.
+const parallelTimeCalls = 8
+
+// listTimesAt starts no call after one has failed.
 func listTimesAt(ctx context.Context, leader *forward.Client, targets []timeTarget) {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelTimeCalls)
 	for chunk := range slices.Chunk(targets, forward.MaxTimeQueries) {
-		queries := make([]forward.TimeQuery, len(chunk))
-		for i, t := range chunk {
-			queries[i] = t.query
+		if ctx.Err() != nil {
+			break
 		}
-		results, err := leader.ListTimes(ctx, queries)
-		if err != nil {
-			return
-		}
-		for i, res := range results {
-			out := chunk[i].out
-			out.Known, out.Offset, out.Timestamp, out.Found = res.Known, res.Offset, res.Timestamp, res.OK
-		}
+		g.Go(func() error {
+			queries := make([]forward.TimeQuery, len(chunk))
+			for i, t := range chunk {
+				queries[i] = t.query
+			}
+			results, err := leader.ListTimes(ctx, queries)
+			for i := 0; i < len(results) && err == nil; i++ {
+				res, out := &results[i], chunk[i].out
+				out.Known, out.Offset, out.Timestamp, out.Found = res.Known, res.Offset, res.Timestamp, res.OK
+			}
+			return err
+		})
 	}
+	_ = g.Wait() // the caller repeats what is not known
 }
 
 // ListTimes implements forward.TimeLister.
