@@ -86,7 +86,7 @@ func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, tar
 			}
 			// A replica that should be the target may fail to open, which nothing reports.
 			if !changed && !b.nodes.Isolated() && (target.replica != nil || !b.replicas.Assigned(part.State())) {
-				needed = w.Rest()
+				needed = w.Rest(watchInterval)
 			}
 			changed = false
 			if needed != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 // Attendance is the poll of a hosted member (package group) at its
@@ -243,7 +244,7 @@ func (c *Coordinator) Watch(ctx context.Context, id string, h group.Heartbeat, w
 	if _, err := c.Heartbeat(ctx, id, h); err != nil {
 		return err
 	}
-	if ok, err := s.Wait(ctx, changed, time.After(wait)); !ok {
+	if ok, err := s.Wait(ctx, changed, time.After(wake.Align(c.o.Now(), wait))); !ok {
 		return err
 	}
 	return group.ErrRebalance

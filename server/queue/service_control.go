@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/shard"
@@ -55,7 +56,7 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 		if q, err = s.resolve(ctx, *r.AwaitRecords); err == nil {
 			a := s.use(q.Name, q.ID)
 			defer s.done(a)
-			response.Ready, err = a.ready.awaitReady(ctx, readyTimeout)
+			response.Ready, err = a.ready.awaitReady(ctx, wake.Align(s.o.Now(), readyTimeout))
 		}
 	case r.Redrive != nil:
 		if _, err = s.resolve(ctx, r.Redrive.Queue); err == nil {

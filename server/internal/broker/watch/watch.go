@@ -4,6 +4,7 @@ package watch
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/broker/confirm"
 	"github.com/chroniklog/chronik/server/internal/broker/dispatch"
@@ -21,7 +22,9 @@ type Watch struct {
 	mu        sync.Mutex
 	listeners map[*func()]struct{}
 	running   bool
-	used      bool // a listener has left during this interval
+	used      bool          // a listener has left during this interval
+	grace     time.Duration // while the watch rests: how long it may do so without listeners
+	deserted  *time.Timer   // ends the rest after that
 
 	Reads    sharedReads
 	Isolated isolatedChecks
@@ -36,6 +39,10 @@ func (w *Watch) Listen(changed, start func()) (cancel func()) {
 		w.running, w.listeners = true, make(map[*func()]struct{})
 		start()
 	}
+	if w.deserted != nil {
+		w.deserted.Stop()
+		w.deserted = nil
+	}
 	w.listeners[&changed] = struct{}{}
 	w.Reads.readers.Store(int32(len(w.listeners)))
 	return func() {
@@ -44,8 +51,8 @@ func (w *Watch) Listen(changed, start func()) (cancel func()) {
 		delete(w.listeners, &changed)
 		w.Reads.readers.Store(int32(len(w.listeners)))
 		w.used = true
-		if len(w.listeners) == 0 {
-			w.Reads.needsInterval.Wake()
+		if len(w.listeners) == 0 && w.grace > 0 && w.deserted == nil {
+			w.deserted = time.AfterFunc(w.grace, w.Reads.needsInterval.Wake)
 		}
 	}
 }
@@ -71,12 +78,13 @@ func (w *Watch) EndInterval(total *atomic.Int64) (stopped bool) {
 	if len(w.listeners) == 0 && !w.used {
 		w.running, w.listeners = false, nil
 	}
-	w.used = false
+	w.used, w.grace = false, 0
 	return !w.running
 }
 
-// Rest returns a channel that is closed when EndInterval has work again, or nil if it has some now.
-func (w *Watch) Rest() <-chan struct{} {
+// Rest returns a channel that is closed when EndInterval has work again, or nil if it has some now. The rest
+// outlasts the last listener by grace, so that a long poll is renewed without waking the watch.
+func (w *Watch) Rest(grace time.Duration) <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.Reads.mu.Lock()
@@ -84,5 +92,6 @@ func (w *Watch) Rest() <-chan struct{} {
 	if len(w.listeners) == 0 || len(w.Reads.list) > 0 {
 		return nil
 	}
+	w.grace = grace
 	return w.Reads.needsInterval.Next()
 }

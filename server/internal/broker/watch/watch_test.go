@@ -3,28 +3,39 @@ package watch
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/domain"
 )
 
-func TestRestEndsWhenAnIntervalHasWork(t *testing.T) {
+func TestRestEndsWhenAnIntervalHasWork(t *testing.T) { synctest.Test(t, checkRest) }
+
+func checkRest(t *testing.T) {
 	var w Watch
 	var total atomic.Int64
 	first, second := w.Listen(func() {}, func() {}), w.Listen(func() {}, func() {})
-	rest := w.Rest()
+	rest := w.Rest(time.Second)
 	w.Reads.join(domain.ReadRequest{}, &total)
-	if !wake.Closed(rest) || w.Rest() != nil {
+	if !wake.Closed(rest) || w.Rest(time.Second) != nil {
 		t.Error("a watch rests with a shared read to drop")
 	}
 	w.EndInterval(&total)
-	rest = w.Rest()
+	rest = w.Rest(time.Second)
 	first()
 	if rest == nil || wake.Closed(rest) {
 		t.Error("a watch with a listener does not rest")
 	}
 	second()
-	if !wake.Closed(rest) || w.Rest() != nil {
+	renewed := w.Listen(func() {}, func() {})
+	time.Sleep(2 * time.Second)
+	if wake.Closed(rest) {
+		t.Error("a renewed long poll ends the rest")
+	}
+	renewed()
+	time.Sleep(2 * time.Second)
+	if !wake.Closed(rest) || w.Rest(time.Second) != nil {
 		t.Error("a watch without listeners rests instead of ending")
 	}
 }
