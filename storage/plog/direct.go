@@ -36,12 +36,16 @@ const (
 // journaled bytes are written twice, which costs throughput. The default of Options.DirectBytes is where the
 // two meet for one log (BenchmarkCrossover). A cycle that is already long is limited by the disk's bandwidth, and
 // its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up; see ExpectBacklog.
+// On a disk with less bandwidth, the two meet earlier.
 func (s *Store) wantsDirect(bytes, gathered int64, catchingUp bool) bool {
 	least := s.opts.DirectBytes
 	if least < 0 || bytes == 0 || s.directs >= maxDirect {
 		return false
 	}
-	return bytes >= least || (catchingUp || gathered/2 >= least) && bytes >= least/8
+	if s.opts.directDefault {
+		least = s.diskRate.directBytes(least)
+	}
+	return bytes >= least || (catchingUp || gathered/2 >= least) && bytes >= max(least/8, s.opts.DirectBytes/32)
 }
 
 // ExpectBacklog marks the batches below an offset as a follower's catch-up, so that more of them bypass the journal.

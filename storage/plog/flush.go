@@ -32,7 +32,10 @@ func (s *Store) writeBehind() error {
 	step := max(s.opts.WriteBehindBytes/4, min(logs.Load()<<10, s.opts.MaxUnwritten/32))
 	// Producers block at MaxUnwritten, so a threshold near it might never be reached.
 	s.nextWriteBehind.Store(min(s.unwritten.Load()+step, s.opts.MaxUnwritten/2))
-	return err
+	if err != nil {
+		return err
+	}
+	return s.writeBackSegments(minWriteBehind)
 }
 
 // needsWriteBehind reports whether enough bytes are waiting in memory to run writeBehind. That function skips
@@ -71,6 +74,9 @@ func (s *Store) flushAll() error {
 		return err
 	}
 	s.nextWriteBehind.Store(0)
+	if err := s.writeBackSegments(1); err != nil {
+		return err
+	}
 	var todo []unsynced
 	files := 0
 	for _, l := range s.allLogs() {

@@ -131,7 +131,11 @@ func (s *Store) writeFile(name string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(b, 0); err == nil {
+	_, err = f.WriteAt(b, 0)
+	if err == nil {
+		err = s.writeBackFile(tmp, 0, int64(len(b)))
+	}
+	if err == nil {
 		err = s.sync(f, tmp)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {

@@ -43,9 +43,11 @@ func (e *liveSync) observe(now, took time.Duration, parts []part) {
 
 // LiveSyncTime returns how long a commit cycle typically takes. It returns 0 if no log of the store has
 // recently had writes other than those of a catch-up; see ExpectBacklog.
-func (l *Log) LiveSyncTime() time.Duration {
-	if int64(l.s.opts.Monotonic()) >= l.s.liveSync.until.Load() {
+func (l *Log) LiveSyncTime() time.Duration { return l.s.liveSyncTime() }
+
+func (s *Store) liveSyncTime() time.Duration {
+	if int64(s.opts.Monotonic()) >= s.liveSync.until.Load() {
 		return 0
 	}
-	return time.Duration(l.s.liveSync.typical.Load())
+	return time.Duration(s.liveSync.typical.Load())
 }

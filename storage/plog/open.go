@@ -23,6 +23,10 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		prepareSlots:   make(chan struct{}, directSyncs),
 		clock:          clock{wall: opts.Now, monotonic: opts.Monotonic},
 		journalStalled: make(chan struct{}),
+		deletions:      deletions{wake: make(chan struct{}, 1)},
+	}
+	if !opts.Manual {
+		s.gradual, _ = opts.FS.(vfs.Gradual)
 	}
 	if err := s.open(ctx); err != nil {
 		errs := []error{err}
@@ -53,6 +57,9 @@ func (s *Store) start() {
 	go s.runCommitter()
 	go s.runWriter(s.running)
 	s.startMaintenance(s.running)
+	if s.gradual != nil {
+		s.wg.Go(func() { s.runDeleter(s.running) })
+	}
 	s.kickWriter()
 }
 
@@ -66,6 +73,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	}
 	if err := s.loadFormat(); err != nil {
 		return err
+	}
+	if s.gradual != nil {
+		s.resumeDeletions()
 	}
 	if s.tree, err = vfs.OpenTree(fsys, path.Join(dir, "logs")); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err

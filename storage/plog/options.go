@@ -2,6 +2,7 @@ package plog
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"io"
 	"log/slog"
@@ -37,7 +38,8 @@ type Options struct {
 	CheckpointBytes int64
 	// DirectBytes is the size from which a log's batches in one commit cycle bypass the journal and are
 	// written directly to the log's segment. Once a cycle has twice this size, an eighth is enough for
-	// the remaining logs, as it is for a backlog. Default 512 KiB; negative disables direct writes.
+	// the remaining logs, as it is for a backlog. Negative disables direct writes. The default is 512 KiB, and
+	// down to 64 KiB on a disk with little bandwidth.
 	DirectBytes int64
 	// TailBytes is the memory budget for caching the most recent batches of all logs. Default 64 MiB.
 	TailBytes int64
@@ -76,6 +78,10 @@ type Options struct {
 	garbageBytes int64
 	// spacePause is the time between retries on a full disk. Tests shorten it.
 	spacePause time.Duration
+	// directDefault lowers DirectBytes on a disk with little bandwidth.
+	directDefault bool
+	// sleep paces background work. Tests replace it.
+	sleep func(context.Context, time.Duration)
 	// pause is a test hook, called at points where other goroutines may interleave.
 	pause func(where string)
 
@@ -123,6 +129,9 @@ func (o *Options) setDefaults() {
 	if o.pause == nil {
 		o.pause = func(string) {}
 	}
+	if o.sleep == nil {
+		o.sleep = sleep
+	}
 	o.sizes()
 }
 
@@ -131,6 +140,7 @@ func (o *Options) sizes() {
 	o.MaxUnwritten = cmp.Or(o.MaxUnwritten, 256<<20)
 	o.WriteBehindBytes = cmp.Or(o.WriteBehindBytes, min(o.MaxUnwritten/8, 8<<20))
 	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 2*o.JournalFileBytes)
+	o.directDefault = o.DirectBytes == 0
 	o.DirectBytes = cmp.Or(o.DirectBytes, 512<<10)
 	o.TailBytes = cmp.Or(o.TailBytes, 64<<20)
 	o.reserveDefault = o.ReserveBytes == 0

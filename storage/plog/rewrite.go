@@ -193,9 +193,10 @@ func (w *rewriter) flush() error {
 	if err != nil {
 		return err
 	}
+	from := w.seg.End.Pos
 	w.seg.End, w.seg.Index = end, index
 	w.todo, w.bytes = w.todo[:0], 0
-	return nil
+	return w.c.l.s.writeBackFile(w.seg.Name, from, end.Pos-from)
 }
 
 // complete seals and syncs the new segment. last is the last of the segments that it replaces.

@@ -319,11 +319,13 @@ func (s *Store) syncSeg(seg *segment.Segment) error {
 	return s.failOnSyncError(seg.Sync(s.segFiles))
 }
 
-func (s *Store) syncDir(shard int) error {
+func (s *Store) syncDir(shard int) error { return s.syncDirAt(s.shard(shard)) }
+
+func (s *Store) syncDirAt(dir string) error {
 	if s.opts.NoSync {
 		return nil
 	}
-	return s.failOnSyncError(vfs.SyncFailed(s.shard(shard), s.opts.FS.SyncDir(s.shard(shard))))
+	return s.failOnSyncError(vfs.SyncFailed(dir, s.opts.FS.SyncDir(dir)))
 }
 
 // dropSegs removes the segments that end at or below the offset before. The caller holds l.io and l.mu.

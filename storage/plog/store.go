@@ -24,13 +24,15 @@ type Store struct {
 	lock     io.Closer
 	journal  *journal.Journal
 	segFiles *segment.Files
-	tree     vfs.Tree // syncs all segments with one call; nil if the file system cannot
+	tree     vfs.Tree    // syncs all segments with one call; nil if the file system cannot
+	gradual  vfs.Gradual // nil if the file system cannot write back and delete in steps
 
 	journaled      atomic.Uint64 // journal frames below this log sequence number (LSN) are durable
 	lastFileNumber atomic.Uint64 // highest file number assigned so far
 	unwritten      atomic.Int64  // bytes not yet in segments
 	tailCost       atomic.Int64  // bytes of memory used by all logs' caches of recent batches
 	replayBytes    atomic.Int64  // bytes that recovery would have to read
+	committedBytes atomic.Int64  // of all commit cycles so far
 	clock          clock
 	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
 	omitLate       atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes
@@ -62,6 +64,7 @@ type Store struct {
 	cycleOps []*op // trims, truncations, resets and deletions in the current commit cycle
 	directs  int   // number of logs that the current commit cycle writes directly to segments
 	liveSync liveSync
+	diskRate diskRate
 	// needsCheckpoint is set if the disk was too full for Open to write a checkpoint. The first commit cycle then
 	// writes it. Before that, it syncs the logs in torn, whose last write to a segment was interrupted by a crash.
 	needsCheckpoint bool
@@ -94,7 +97,8 @@ type Store struct {
 	spaceChanged   chan struct{} // closed to wake Reserve calls; nil if none is waiting
 	journalStalled chan struct{} // in the closed state while a commit cycle waits for disk space
 
-	maint maintenance
+	maint     maintenance
+	deletions deletions
 
 	failMu sync.Mutex
 	failed error
@@ -308,6 +312,7 @@ func (s *Store) close(ctx context.Context) error {
 		if err = s.checkpoint(true, true); s.aborted.Load() {
 			err = context.Cause(ctx)
 		}
+		s.deleteStep(true) // an earlier release would never free these files
 		undo()
 	}
 	for _, l := range s.allLogs() {

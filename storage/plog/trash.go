@@ -47,6 +47,9 @@ func (s *Store) trashDone() {
 // emptyTrash removes files and closes their cached handles.
 func (s *Store) emptyTrash(names []string) {
 	for _, name := range names {
+		if s.deleteGradually(name) {
+			continue
+		}
 		s.discard(name)
 		s.segFiles.Forget(name) // close the handle last, or a reader could reopen the file and keep its space in use
 	}

@@ -18,6 +18,8 @@ type Segment struct {
 	End    Mark   // end of the written batches; the file may have leftover bytes after it
 	Synced Mark   // end of the batches that are synced to disk
 	Known  Mark   // end of the batches that recovery would know about, from a checkpoint or the journal
+	// WrittenBack is the position up to which the disk has been given the bytes ahead of a sync.
+	WrittenBack int64
 	// FirstLSN is the journal sequence number of the first batch after Synced. It is 0 if there is no such
 	// batch, or if that batch has no journal frame.
 	FirstLSN uint64

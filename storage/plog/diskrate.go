@@ -1,0 +1,44 @@
+package plog
+
+import (
+	"cmp"
+	"time"
+)
+
+const (
+	// directTime is about what a direct write adds to a commit cycle. It pays off if a second write would take longer.
+	directTime = 2 * time.Millisecond
+	// A write to the journal shows the disk's latency up to latencyBytes, and its bandwidth from bandwidthBytes on.
+	latencyBytes   = 16 << 10
+	bandwidthBytes = 64 << 10
+)
+
+// diskRate estimates the disk's bandwidth from the journal's writes. Only the committer uses it.
+type diskRate struct {
+	latency time.Duration
+	perByte float64 // nanoseconds
+}
+
+// observe records a commit cycle that wrote only to the journal.
+func (r *diskRate) observe(bytes int64, took time.Duration) {
+	switch {
+	case bytes <= latencyBytes:
+		usual := cmp.Or(r.latency, took)
+		r.latency = usual + (min(took, 2*usual)-usual)/8
+	case bytes >= bandwidthBytes:
+		// The limit keeps one stall from counting as a slow disk.
+		sample := min(float64(max(took-r.latency, 0))/float64(bytes), float64(directTime)/(bandwidthBytes/2))
+		r.perByte += (sample - r.perByte) / 16
+	}
+}
+
+// forget records a cycle with direct writes, whose time says little. The estimate rises until the journal is tried again.
+func (r *diskRate) forget() { r.perByte -= r.perByte / 512 }
+
+// directBytes returns the bytes that the disk writes in directTime, within most/8 and most.
+func (r *diskRate) directBytes(most int64) int64 {
+	if r.perByte*float64(most) <= float64(directTime) {
+		return most
+	}
+	return max(int64(float64(directTime)/r.perByte), most/8)
+}

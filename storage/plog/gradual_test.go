@@ -1,0 +1,276 @@
+package plog
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// gradualDisk is a vfs.Gradual that records how many bytes each call gives the disk to do.
+type gradualDisk struct {
+	*vfs.Mem
+	free atomic.Int64
+
+	mu                       sync.Mutex
+	unwritten                map[string]int64 // by segment or snapshot, the bytes that its next sync has to write
+	largestWrite, largestCut int64
+	writtenBack              int64
+	writeBackErr             error
+}
+
+type gradualFile struct {
+	vfs.File
+	disk *gradualDisk
+	name string
+}
+
+func newGradualDisk() *gradualDisk {
+	d := &gradualDisk{Mem: vfs.NewMem(), unwritten: map[string]int64{}}
+	d.free.Store(1 << 40)
+	return d
+}
+
+func (d *gradualDisk) locked(fn func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	fn()
+}
+
+func (d *gradualDisk) Free(string) (free, total int64, err error) { return d.free.Load(), 1 << 40, nil }
+
+func (d *gradualDisk) Create(name string) (vfs.File, error) {
+	f, err := d.Mem.Create(name)
+	if err != nil || !strings.HasPrefix(name, "data/logs/") {
+		return f, err
+	}
+	return gradualFile{f, d, name}, nil
+}
+
+func (f gradualFile) WriteAt(b []byte, at int64) (int, error) {
+	f.disk.locked(func() { f.disk.unwritten[f.name] += int64(len(b)) })
+	return f.File.WriteAt(b, at)
+}
+
+func (f gradualFile) Sync() error {
+	d := f.disk
+	d.locked(func() { d.largestWrite, d.unwritten[f.name] = max(d.largestWrite, d.unwritten[f.name]), 0 })
+	return f.File.Sync()
+}
+
+func (d *gradualDisk) WriteBack(ranges []vfs.Range) (err error) {
+	d.locked(func() {
+		before := d.writtenBack
+		for _, r := range ranges {
+			d.unwritten[r.Name] -= r.Bytes
+			d.writtenBack += r.Bytes
+		}
+		d.largestWrite, err = max(d.largestWrite, d.writtenBack-before), d.writeBackErr
+	})
+	return err
+}
+
+func (d *gradualDisk) Shrink(name string, n int64) int64 {
+	f, err := d.Mem.Open(name)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	size, _ := f.Size()
+	d.locked(func() { d.largestCut = max(d.largestCut, min(n, size)) })
+	_ = f.Truncate(max(size-n, 0))
+	return max(size-n, 0)
+}
+
+func (d *gradualDisk) Remove(name string) error {
+	if info, err := d.Stat(name); err == nil && !strings.HasPrefix(name, "data/journal/") {
+		d.locked(func() { d.largestCut = max(d.largestCut, info.Size) })
+	}
+	return d.Mem.Remove(name)
+}
+
+func (d *gradualDisk) deletedBytes() (n int64) {
+	infos, _ := d.ReadDir("data/deleted")
+	for _, info := range infos {
+		n += info.Size
+	}
+	return n
+}
+
+// options stops the clock, so that the store counts as serving live writes after its first.
+func (d *gradualDisk) options(t *testing.T) Options {
+	o := testOptions(t, d)
+	o.JournalFileBytes, o.DirectBytes, o.MaintenanceRate = 8<<20, -1, -1
+	o.Monotonic = func() time.Duration { return 0 }
+	var ticks atomic.Int64
+	o.Now = func() time.Time { return time.UnixMicro(ticks.Add(1)) }
+	o.sleep = func(context.Context, time.Duration) {}
+	return o
+}
+
+// fillLog appends 3 MB in one commit cycle. Every second record has the same key.
+func fillLog(t *testing.T, s *Store, cfg Config) *Log {
+	l := createLog(t, s, testID(1), cfg)
+	f := newFeeder(l)
+	s.opts.Staging.Lock()
+	for i := range 30 {
+		f.add(rec(1, string(rune('a'+i%2*i)), value(i, 100_000)))
+	}
+	s.opts.Staging.Unlock()
+	f.wait(t, 30)
+	l.SetCommitted(30, 30)
+	return l
+}
+
+func TestBackgroundWritesReachTheDiskInSteps(t *testing.T) {
+	for name, c := range map[string]struct {
+		tune func(*Options)
+		work func(*testing.T, *gradualDisk, *Store, *Log) error
+	}{
+		"write-behind": {tune: func(o *Options) { o.WriteBehindBytes = 1 << 20 }},
+		"checkpoint":   {tune: func(o *Options) { o.CheckpointBytes = 1 << 20 }},
+		"snapshot": {work: func(_ *testing.T, _ *gradualDisk, _ *Store, l *Log) error {
+			return l.SaveState(30, make([]byte, 1<<20))
+		}},
+		"compaction": {work: func(t *testing.T, d *gradualDisk, s *Store, _ *Log) error {
+			err := s.Checkpoint(t.Context())
+			d.locked(func() { d.writtenBack = 0 })
+			return errors.Join(err, s.Maintain(t.Context()))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newGradualDisk()
+			o := d.options(t)
+			if c.tune != nil {
+				c.tune(&o)
+			}
+			s := openStore(t, o)
+			l := fillLog(t, s, Config{Compact: true, SegmentBytes: 2 << 20})
+			if c.work != nil {
+				if err := c.work(t, d, s, l); err != nil {
+					t.Fatal(err)
+				}
+			}
+			wait.Until(t, "a megabyte is written back", func() (done bool) {
+				d.locked(func() { done = d.writtenBack >= 1e6 })
+				return done
+			})
+			d.locked(func() {
+				if d.largestWrite > writebackStep {
+					t.Errorf("the disk got %d bytes at once", d.largestWrite)
+				}
+			})
+		})
+	}
+}
+
+func TestFailedWritebackIsFatal(t *testing.T) {
+	d := newGradualDisk()
+	d.writeBackErr = vfs.SyncFailed("file", errors.New("input/output error"))
+	o := d.options(t)
+	o.Fatal = func(error) {}
+	s := openStore(t, o)
+	if err := fillLog(t, s, Config{}).SaveState(30, make([]byte, 1<<20)); err == nil || s.failure() == nil {
+		t.Errorf("%v; the store: %v", err, s.failure())
+	}
+}
+
+func TestLargeFilesAreDeletedInSteps(t *testing.T) {
+	for name, c := range map[string]struct {
+		after  func(*testing.T, *gradualDisk, *Store, Options, chan struct{})
+		atOnce bool
+	}{
+		"time passes": {after: func(_ *testing.T, _ *gradualDisk, _ *Store, _ Options, pauses chan struct{}) { close(pauses) }},
+		"a crash": {after: func(t *testing.T, _ *gradualDisk, s *Store, o Options, pauses chan struct{}) {
+			s.Abort()
+			close(pauses)
+			openStore(t, o)
+		}},
+		"space is short": {atOnce: true, after: func(_ *testing.T, d *gradualDisk, _ *Store, _ Options, pauses chan struct{}) {
+			d.free.Store(1 << 20)
+			pauses <- struct{}{}
+		}},
+		"a shutdown": {atOnce: true, after: func(t *testing.T, _ *gradualDisk, s *Store, _ Options, _ chan struct{}) {
+			if err := s.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, pauses := newGradualDisk(), make(chan struct{})
+			var paused atomic.Bool
+			o := d.options(t)
+			o.sleep = func(ctx context.Context, d time.Duration) {
+				if d != deletionPause {
+					return
+				}
+				paused.Store(true)
+				select {
+				case <-pauses:
+				case <-ctx.Done():
+				}
+			}
+			s := openStore(t, o)
+			l := fillLog(t, s, Config{})
+			if err := errors.Join(s.Checkpoint(t.Context()), s.Delete(t.Context(), l.id), s.Checkpoint(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			wait.Until(t, "the deleter pauses", paused.Load)
+			if left := d.deletedBytes(); left < 3e6-minDeletionStep {
+				t.Fatalf("%d bytes are left after one step", left)
+			}
+			c.after(t, d, s, o, pauses)
+			wait.Until(t, "the file is gone", func() bool { return d.deletedBytes() == 0 })
+			d.locked(func() {
+				if d.largestCut > minDeletionStep != c.atOnce {
+					t.Errorf("the disk freed %d bytes at once", d.largestCut)
+				}
+			})
+		})
+	}
+}
+
+func TestDeletionStepGrowsWithTheBacklog(t *testing.T) {
+	var d deletions
+	d.add(deletedFile{bytes: 1 << 40})
+	if _, step, total := d.first(); time.Duration(total/step)*deletionPause > deletionTime {
+		t.Errorf("%d bytes in steps of %d", total, step)
+	}
+}
+
+func TestSlowDiskIsWrittenDirectlyEarlier(t *testing.T) {
+	const most, cycle = 512 << 10, 200 << 10
+	for name, c := range map[string]struct {
+		latency         time.Duration
+		bytesPerSecond  int64
+		stall           time.Duration
+		least, greatest int // direct cycles of 1,000
+	}{
+		"fast":            {latency: 300 * time.Microsecond, bytesPerSecond: 500e6},
+		"distant":         {latency: 5 * time.Millisecond, bytesPerSecond: 500e6},
+		"fast, one stall": {latency: 300 * time.Microsecond, bytesPerSecond: 500e6, stall: time.Second},
+		"capped":          {latency: 2 * time.Millisecond, bytesPerSecond: 30e6, least: 970, greatest: 999},
+	} {
+		var r diskRate
+		r.observe(100, c.latency)
+		r.observe(cycle, c.latency+c.stall)
+		direct := 0
+		for range 1000 {
+			if cycle >= r.directBytes(most) {
+				direct++
+				r.forget()
+			} else {
+				r.observe(cycle, c.latency+time.Duration(cycle*int64(time.Second)/c.bytesPerSecond))
+			}
+		}
+		if direct < c.least || direct > c.greatest {
+			t.Errorf("%s: %d direct cycles", name, direct)
+		}
+	}
+}
