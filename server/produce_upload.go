@@ -165,7 +165,7 @@ func (p *UploadPlan) Refresh(ctx context.Context) {
 func (p *UploadPlan) describe(ctx context.Context, of *hosted.PartitionEntry, wait bool) (partition.UploadInfo, error) {
 	info, err := queryUpload(ctx, p, of.Number, wait, &forward.DescribeUpload, p.scopedKey())
 	if err == nil {
-		of.LineKeys.Note(p.b.o.Now(), p.e, info)
+		p.e.NoteLineKeys(p.b.o.Now(), of, info)
 	}
 	return info, err
 }

@@ -84,7 +84,7 @@ func (w *world) checkEviction() {
 	order := w.rng.Perm(len(w.nodes))
 	slow, other := w.nodes[order[0]], w.nodes[order[1]]
 	w.runUntil(w.now + 2*time.Second) // a new process has to measure its usual round trips
-	w.await(func() error { // a verdict from an earlier fault would pass for the detection of this one
+	w.await(func() error {            // a verdict from an earlier fault would pass for the detection of this one
 		if slow.core.Image().BrokerHealth(slow.id).State.Slow() {
 			return fmt.Errorf("%v still counts as slow", slow)
 		}

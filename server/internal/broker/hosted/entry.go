@@ -113,14 +113,19 @@ type lineKeyCheck struct {
 	Settled atomic.Bool  // a response that no node can outdate had none
 }
 
-// Note records whether a response from a partition of e reported line keys.
-func (c *lineKeyCheck) Note(now time.Time, e *TopicEntry, info partition.UploadInfo) {
+// NoteLineKeys records whether a response from one of the topic's partitions reported line keys.
+func (e *TopicEntry) NoteLineKeys(now time.Time, p *PartitionEntry, info partition.UploadInfo) {
+	p.LineKeys.Note(now, info)
+	if !info.AnyLineKeys && e.OnlyUploads && e.CheckNotMirrored() == nil {
+		p.LineKeys.Settled.Store(true)
+	}
+}
+
+// Note records whether a response reported line keys.
+func (c *lineKeyCheck) Note(now time.Time, info partition.UploadInfo) {
 	switch since := c.Since.Load(); {
 	case info.AnyLineKeys:
 		c.Since.Store(0)
-	case e.OnlyUploads && e.CheckNotMirrored() == nil:
-		c.Since.Store(now.UnixNano())
-		c.Settled.Store(true)
 	case since == 0:
 		c.Since.Store(now.UnixNano())
 	case now.UnixNano()-since > int64(agreementLag):

@@ -40,9 +40,9 @@ func TestLineKeysSettleAtOnceOnlyInNewTopics(t *testing.T) {
 		"older":    {},
 		"mirrored": {topic: mirrored},
 	} {
-		var check lineKeyCheck
-		check.Note(time.Unix(1, 0), &c.topic, partition.UploadInfo{AnyLineKeys: c.any})
-		if check.Settled.Load() != c.settled {
+		var p PartitionEntry
+		c.topic.NoteLineKeys(time.Unix(1, 0), &p, partition.UploadInfo{AnyLineKeys: c.any})
+		if p.LineKeys.Settled.Load() != c.settled {
 			t.Errorf("%s: settled: %t", name, !c.settled)
 		}
 	}
