@@ -177,6 +177,9 @@ type sessionPartition struct {
 	// wants means that the follower's request for batches is outstanding. The follower does not repeat the
 	// request, so a later message that only reports its progress must not clear wants.
 	wants bool
+	// discards means that the follower is being told to truncate or empty its log. Until its next request, its
+	// reports describe records that it is about to lose, and must not let it join the ISR.
+	discards bool
 	request
 	rejection    *Data
 	sentHW       int64
@@ -258,6 +261,9 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if err != nil {
 		return err
 	}
+	if pl.discards && !p.Wants { // no lock is needed: only this goroutine uses pl.discards
+		return nil
+	}
 	rejection, answer, stale := s.checkPosition(pl, brokerEpoch, p)
 	if stale && !p.Wants && !p.Withdraws {
 		return nil // ignore a stale progress report; the rejection waits for the next request for batches
@@ -281,6 +287,7 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	s.track(pl, copied, answer.HighWatermark)
 	pl.wants = p.Wants || pl.wants && !p.Withdraws
 	respond := pl.wants
+	pl.discards = respond && rejection != nil && (rejection.Code == CodeBelowStart || rejection.Code == CodeDiverging)
 	if !respond { // no request is outstanding; the follower sends one when the response in flight arrives
 		pl.rejection = nil
 	}
@@ -499,14 +506,12 @@ func (s *session) send(ctx context.Context) error {
 		if msg, advanced, err = s.advanceCatchUp(msg); err != nil {
 			return err
 		}
-		if advanced {
+		if len(batch) > 0 || advanced {
 			select {
-			case <-s.timer.C: // high watermarks do not wait for a pause in the catch-up
+			case <-s.timer.C: // high watermarks do not wait for a pause in other traffic
 				s.releaseWatermarks()
 			default:
 			}
-		}
-		if len(batch) > 0 || advanced {
 			continue
 		}
 		select {

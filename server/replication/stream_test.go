@@ -1,9 +1,12 @@
 package replication
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
+	"time"
 )
 
 // stream drives both sides of one partition step by step. Its leader keeps requests open.
@@ -40,15 +43,20 @@ func (s *stream) deliver(list [][]byte) {
 	}
 }
 
+func (s *stream) report(list [][]byte) {
+	for _, msg := range list {
+		if err := s.feeder.Take(msg); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
 // settle exchanges messages until there are none, and returns how many the follower sent.
 func (s *stream) settle() (sent int) {
 	for s.fetcher.Ready() || s.feeder.Ready() {
-		for _, msg := range s.fetcher.Next() {
-			if err := s.feeder.Take(msg); err != nil {
-				s.t.Fatal(err)
-			}
-			sent++
-		}
+		list := s.fetcher.Next()
+		s.report(list)
+		sent += len(list)
 		s.deliver(s.feeder.Next())
 	}
 	return sent
@@ -86,11 +94,7 @@ func TestBatchesAfterADroppedOneAreDropped(t *testing.T) {
 	requests := s.fetcher.Next()
 	s.deliver(third)
 	s.expect("a")
-	for _, msg := range requests {
-		if err := s.feeder.Take(msg); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s.report(requests)
 	s.settle()
 	s.expect("abc")
 }
@@ -117,5 +121,66 @@ func TestStateInterruptsAnOpenRequest(t *testing.T) {
 	s.expect("ab")
 	if got := fmt.Sprint(s.follower.repaired); got != "[state now at 1]" {
 		t.Errorf("repairs: %s", got)
+	}
+}
+
+// The follower is outside the ISR, so the leader commits and trims while two of its reports are in flight.
+func TestReportsDoNotCountWhileAResetIsInFlight(t *testing.T) {
+	s := newStream(t)
+	s.deliver(s.write("a"))
+	s.follower.sync()
+	first := s.fetcher.Next()
+	s.deliver(s.write("bcd"))
+	s.follower.sync()
+	second := s.fetcher.Next()
+	l := s.leader
+	l.change(func() { l.flushed, l.hw, l.start, l.records, l.epochs = 4, 4, 2, l.records[2:], l.epochs[2:] })
+	s.report(first)
+	reset := s.feeder.Next()
+	s.report(second)
+	s.deliver(reset)
+	if p, _ := s.follower.Position(); l.follower > p.Flushed {
+		t.Fatalf("the follower counts as synced up to %d, but its log ends at %d", l.follower, p.Offset)
+	}
+	s.settle()
+	s.expect("cd")
+}
+
+type sendFunc struct {
+	*sink
+	send func([]byte) error
+}
+
+func (c sendFunc) Send(msg []byte) error { return c.send(msg) }
+
+func TestBusyPartitionDoesNotHoldBackHighWatermarks(t *testing.T) {
+	busy, quiet := newTape(1), newTape(1)
+	busy.leads, quiet.leads, busy.streams = true, true, true
+	busy.append(0, "b")
+	quiet.append(0, "q")
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	arrived := errors.New("the high watermark arrived")
+	conn := sendFunc{send: func(msg []byte) error {
+		for d := (Data{}); len(msg) > 0; {
+			msg, _ = DecodeData(msg, &d)
+			if d.ID == partitionID(1) && d.HighWatermark == 1 {
+				return arrived
+			}
+		}
+		quiet.sync()
+		busy.append(0, "b") // the sender always has more to do
+		return ctx.Err()
+	}}
+	s := newSession(conn, 2, tapes{partitionID(0): busy, partitionID(1): quiet})
+	defer s.close()
+	err := s.handleFetch(AppendFetch(nil, &Fetch{Positions: []Position{
+		{ID: partitionID(0), LastEpoch: -1, Wants: true}, {ID: partitionID(1), Offset: 1, Flushed: 1, Wants: true},
+	}}), new(Fetch))
+	if err == nil {
+		err = s.send(ctx)
+	}
+	if !errors.Is(err, arrived) {
+		t.Error(err)
 	}
 }
