@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/http1"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -136,6 +137,9 @@ func (rc *receiver) receive(ctx context.Context) (err error) {
 		err = rc.lock(ctx, rc.request)
 	} else {
 		err = rc.lockIfAllowed(ctx)
+	}
+	if len(rc.records) > 0 {
+		http1.CheckClient(ctx)
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		rc.returnRecords(ctx, 0)

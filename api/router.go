@@ -59,13 +59,16 @@ const (
 	producePattern = "/v1/topics/{topic}/records"
 	recordPattern  = "/v1/topics/{topic}/partitions/{partition}/records/{offset}"
 	keyPattern     = "/v1/topics/{topic}/keys/{key}"
+	receivePattern = "/v1/queues/{queue}/receive"
+	ackPattern     = "/v1/queues/{queue}/ack"
 )
 
-// shortcut runs before the router. It routes single-record requests, by far the most frequent ones, without the
-// copy of the request that the router allocates. The schema registry has a router of its own.
+// shortcut runs before the router. It routes single-record requests and those of workers, by far the most frequent
+// ones, without the copy of the request that the router allocates. The schema registry has a router of its own.
 type shortcut struct {
 	router               http.Handler
 	produce, record, key http.Handler
+	receive, ack         http.Handler
 	registry             http.Handler
 }
 
@@ -79,6 +82,10 @@ func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.key.ServeHTTP(w, r)
 	case reads:
 		s.record.ServeHTTP(w, r)
+	case WorksOnQueue(r) && strings.HasSuffix(r.URL.Path, "/ack"):
+		s.ack.ServeHTTP(w, r)
+	case WorksOnQueue(r):
+		s.receive.ServeHTTP(w, r)
 	case registry.Owns(r.URL.Path):
 		s.registry.ServeHTTP(w, r)
 	default:
@@ -100,6 +107,12 @@ func WritesRecord(r *http.Request) bool {
 func SingleRecord(r *http.Request) bool {
 	_, reads := readsRecord(r)
 	return reads || WritesRecord(r)
+}
+
+// WorksOnQueue reports whether r receives or acknowledges records of a queue. It may wait, but its response is no stream.
+func WorksOnQueue(r *http.Request) bool {
+	_, _, ok := request.WorkerPath(r.URL.Path)
+	return ok && r.Method == http.MethodPost && r.URL.RawPath == ""
 }
 
 func readsRecord(r *http.Request) (request.RecordPath, bool) {
@@ -180,6 +193,10 @@ func (s *Server) router(d Deps) http.Handler {
 			front.record = h
 		case "GET " + keyPattern:
 			front.key = h
+		case "POST " + receivePattern:
+			front.receive = h
+		case "POST " + ackPattern:
+			front.ack = h
 		}
 	}
 	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))

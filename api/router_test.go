@@ -101,6 +101,36 @@ func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
 	try("/v1/topics/a%2Fb/keys", 2)
 }
 
+// A worker's requests take the shortcut with the parameters that the router would find, and use the fast path.
+func TestWorkerShortcutAgreesWithTheRouter(t *testing.T) {
+	handler := func(route string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, route)
+			for _, name := range []string{"queue", "group", "topic"} {
+				v, err := request.PathParam(r, name)
+				fmt.Fprintf(w, " %q %v", v, err)
+			}
+		}
+	}
+	mux := chi.NewRouter()
+	mux.Post(receivePattern, handler("receive"))
+	mux.Post(ackPattern, handler("ack"))
+	front := &shortcut{router: mux, receive: handler("receive"), ack: handler("ack")}
+	for _, method := range []string{"POST", "GET"} {
+		for _, name := range []string{"q", "ack", "receive", "a%20b%25", "a%2Fb", "a/b", "..", ""} {
+			for _, suffix := range []string{"/receive", "/ack", "/ack/", "/receive/ack", "/purge", ""} {
+				r, want, got := httptest.NewRequest(method, "/v1/queues/"+name+suffix, nil), httptest.NewRecorder(), httptest.NewRecorder()
+				mux.ServeHTTP(want, r)
+				front.ServeHTTP(got, r)
+				fast := want.Code == http.StatusOK && r.URL.RawPath == "" && name != ""
+				if got.Body.String() != want.Body.String() || WorksOnQueue(r) != fast {
+					t.Errorf("%s %s: %q, fast path %v; the router says %q", method, r.URL, got.Body, WorksOnQueue(r), want.Body)
+				}
+			}
+		}
+	}
+}
+
 // routeAccess maps each route, as "METHOD pattern", to its access. Each GET route is also there as HEAD.
 func routeAccess(t *testing.T) map[string]authz.Access {
 	s, all := newServer(testDeps(t, &fakeBroker{})), make(map[string]authz.Access)

@@ -19,6 +19,17 @@ func Leave(ctx context.Context) {
 	}
 }
 
+// CheckClient cancels the request's context now if its client has disconnected. Otherwise the fast path notices that
+// only once the request has run for a while. A handler of Options.Waits calls it, on its own goroutine, before it
+// responds with something that would be lost.
+func CheckClient(ctx context.Context) {
+	if c, ok := ctx.Value(connKey{}).(*conn); ok && hungUp(c.socket) {
+		c.cancel()
+	}
+}
+
+type connKey struct{}
+
 type loopKey struct{}
 
 // loopContext is the request context on an event loop. Await and Leave get the connection from it with loopKey.

@@ -57,7 +57,7 @@ type conn struct {
 	busyRate int       // requests per second at which the connection moves to an event loop
 
 	readDeadline time.Time // the current read deadline, to restore after a disconnect watch or an event loop
-	date         time.Time // time of the last request, truncated to the second
+	second       int64     // Unix time of the last request
 }
 
 // Connection states. Shutdown closes idle connections and marks them retired.
@@ -96,7 +96,7 @@ func newConn(l *Listener, nc net.Conn) *conn {
 func (c *conn) prepare() {
 	c.remote, c.response.header = c.RemoteAddr().String(), make(http.Header)
 	c.response.send, c.response.closing = c.send, &c.l.closing
-	c.ctx, c.cancel = context.WithCancel(withSocket(c.l.Context, c.socket))
+	c.ctx, c.cancel = context.WithCancel(context.WithValue(withSocket(c.l.Context, c.socket), connKey{}, c))
 	if c.l.ConnContext != nil {
 		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
 	}
@@ -107,7 +107,8 @@ func (c *conn) prepare() {
 
 // watch detects a client disconnect during a slow request, by reading the connection in the background.
 type watch struct {
-	timer   *time.Timer // starts the read once the request has run for Listener.watchAfter
+	timer   *time.Timer   // starts the read
+	after   time.Duration // how long the request runs before that
 	armed   bool
 	done    chan struct{}
 	next    [1]byte // receives the first byte of a pipelined request, if one arrives
@@ -116,7 +117,7 @@ type watch struct {
 
 func (c *conn) startWatch() {
 	c.watch.armed = true
-	c.watch.timer.Reset(c.l.watchAfter)
+	c.watch.timer.Reset(c.watch.after)
 }
 
 func (c *conn) watchForDisconnect() {
@@ -138,7 +139,7 @@ func (c *conn) stopWatch() {
 	if !c.watch.timer.Stop() {
 		_ = c.SetReadDeadline(time.Unix(1, 0))
 		<-c.watch.done
-		_ = c.SetReadDeadline(c.readDeadline)
+		c.setReadTimeout(c.l.IdleTimeout) // the time of a slow request is not idle time
 	}
 }
 
@@ -283,7 +284,8 @@ func (c *conn) serve(payload []byte) (more bool) {
 		c.setReadTimeout(c.l.IdleTimeout)
 	}
 	post := c.head.request.Method == http.MethodPost
-	if !post { // it may wait for a disk or another node, and has no commit to share with other connections
+	waits := !post || c.l.Waits != nil && c.l.Waits(&c.head.request)
+	if waits { // neither other connections nor earlier responses may wait with it for a disk, a node or a record
 		if c.leaveLoop(); c.flush() != nil {
 			return false
 		}
@@ -300,14 +302,17 @@ func (c *conn) serve(payload []byte) (more bool) {
 		c.body.rest = payload
 		r.Body = &c.body
 	}
-	if second := now.Truncate(time.Second); !second.Equal(c.date) {
-		c.date, c.response.date = second, second.UTC().AppendFormat(c.response.date[:0], http.TimeFormat)
-		c.recent = 0
+	if second := now.Unix(); second != c.second {
+		c.second, c.recent = second, 0
+	}
+	c.watch.after = c.l.watchAfter
+	if post && waits && !detectsHangup {
+		c.watch.after = 0
 	}
 	if !c.handle(r) || c.response.err != nil {
 		return false
 	}
-	if c.recent++; !post {
+	if c.recent++; waits {
 		c.recent = 0
 	}
 	c.response.finish()
@@ -315,7 +320,7 @@ func (c *conn) serve(payload []byte) (more bool) {
 		c.flushLast()
 		return false
 	}
-	return post && len(c.response.out) < maxUnsent || c.flush() == nil
+	return !waits && len(c.response.out) < maxUnsent || c.flush() == nil
 }
 
 // handle calls the handler. It returns false if the handler panicked, which aborts the connection.

@@ -9,5 +9,5 @@
 //
 // The fast path avoids net/http's costs per request: parsing the whole header, a goroutine that watches the
 // connection, several deadlines, and several allocations. Connections with many POST requests share one
-// goroutine; see loop.
+// goroutine, unless Options.Waits selects the requests; see loop.
 package http1

@@ -24,6 +24,8 @@ type stage struct {
 	came  chan *http.Request
 	turn  chan string   // a blocked handler responds with the body that it receives here
 	await chan struct{} // closed to release the handlers of requests for /await
+
+	checked chan error // the state of the context at the end of a request for /waits
 }
 
 func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage {
@@ -32,6 +34,7 @@ func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage
 		t.Fatal(err)
 	}
 	s := &stage{T: t, done: make(chan error, 1), came: make(chan *http.Request, 100), turn: make(chan string), await: make(chan struct{})}
+	s.checked = make(chan error, 100)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/quick" {
 			_, _ = io.WriteString(w, "quick")
@@ -40,6 +43,12 @@ func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage
 		s.came <- r
 		if r.URL.Path == "/leave" {
 			Leave(r.Context())
+		}
+		if r.URL.Path == "/waits" {
+			defer func() {
+				CheckClient(r.Context())
+				s.checked <- r.Context().Err()
+			}()
 		}
 		if r.URL.Path == "/both" {
 			<-s.turn
@@ -59,6 +68,7 @@ func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage
 	s.l = New(held{inner}, Options{
 		Handler: handler, Mine: func(*http.Request) bool { return true }, Context: t.Context(), Staging: new(sync.Mutex),
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), FirstTimeout: first, IdleTimeout: idle, AnswerTimeout: answer,
+		Waits: func(r *http.Request) bool { return r.URL.Path == "/waits" },
 	})
 	if loop {
 		s.l.busyRate = 1
@@ -323,6 +333,24 @@ func nextRequestIsKept(t *testing.T, loop bool) {
 		<-s.came
 		s.turn <- "next"
 		s.read(c, "next")
+	}
+}
+
+// A request that may wait neither runs on an event loop, nor holds back the responses before it.
+func TestWaitingRequestIsAlone(t *testing.T) { each(t, waitingRequestIsAlone) }
+
+func waitingRequestIsAlone(t *testing.T, loop bool) {
+	s := newStage(t, loop, time.Minute, time.Minute, time.Minute)
+	c := s.looped()
+	s.send(c, strings.Replace(post, "/mine", "/quick", 1)+strings.Replace(post, "/mine", "/waits", 1))
+	s.read(c, "quick")
+	if r := <-s.came; r.Context().Value(loopKey{}) != nil {
+		t.Error("the request runs on an event loop")
+	}
+	s.turn <- "late"
+	s.read(c, "late")
+	if err := <-s.checked; err != nil {
+		t.Errorf("the client is connected: %v", err)
 	}
 }
 

@@ -30,7 +30,12 @@ const (
 
 func newVisitor(t *testing.T) *visitor {
 	says := func(who string) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, who) }
+		return func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.RawQuery == "slow" {
+				time.Sleep(testIdle / 2)
+			}
+			_, _ = io.WriteString(w, who)
+		}
 	}
 	conns := make(pipes)
 	l := New(conns, Options{
@@ -114,6 +119,22 @@ func TestConnectionsComeBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { visit(newVisitor(t)) }) })
 	}
+}
+
+// The Date of a response and the idle timeout count from the end of a slow request.
+func TestSlowRequestIsNotIdleTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVisitor(t)
+		v.ask(strings.Replace(post, "a=b", "slow", 1))
+		response, err := http.ReadResponse(v.answers, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := response.Header.Get("Date"), time.Now().UTC().Format(http.TimeFormat); got != want {
+			t.Errorf("Date is %q, want %q", got, want)
+		}
+		v.endsAfter(testIdle)
+	})
 }
 
 // A client that sends its request head byte by byte still hits net/http's header timeout. The fast path

@@ -14,14 +14,16 @@ import (
 	"time"
 )
 
-// Options configures a Listener. All fields except ConnContext are required.
+// Options configures a Listener. All fields except Waits and ConnContext are required.
 type Options struct {
 	// Handler serves the requests that Mine selects for the fast path. It must not flush, hijack the
 	// connection, or retain any part of a request. Its response is buffered until it returns, unless
 	// it is large. Only POST requests run on an event loop, so others may block freely.
 	Handler http.Handler
 	// Mine selects the requests for the fast path. It must accept a request both without and with its headers.
-	Mine    func(*http.Request) bool
+	Mine func(*http.Request) bool
+	// Waits selects those POST requests of Mine that may block freely, too, because they never run on an event loop.
+	Waits   func(*http.Request) bool
 	Context context.Context // the parent of all request contexts
 	// ConnContext works like http.Server.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context

@@ -69,12 +69,18 @@ func socketOf(c net.Conn) net.Conn {
 	}
 }
 
-func setLinger(c net.Conn, seconds int) {
+// tcpOf returns the TCP connection beneath all wrappers. There is none while an event loop has the socket.
+func tcpOf(c net.Conn) (*net.TCPConn, bool) {
 	c = socketOf(c)
 	if holder, ok := c.(Holder); ok {
 		c = holder.Held()
 	}
-	if tcp, ok := c.(*net.TCPConn); ok {
+	tcp, ok := c.(*net.TCPConn)
+	return tcp, ok
+}
+
+func setLinger(c net.Conn, seconds int) {
+	if tcp, ok := tcpOf(c); ok {
 		_ = tcp.SetLinger(seconds) // fails only if the connection is closed
 	}
 }

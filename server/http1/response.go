@@ -21,6 +21,7 @@ type response struct {
 	hasLength bool
 	close     bool         // the connection closes after this response
 	date      []byte       // the value of the Date header
+	dateAt    int64        // its Unix time
 	closing   *atomic.Bool // Listener.closing
 
 	// send writes out and then p to the client. A large body uses it, so that a slow client holds no copy.
@@ -153,6 +154,9 @@ func (w *response) finish() {
 
 // endHead adds the remaining headers to out. next is what follows body.
 func (w *response) endHead(next []byte) {
+	if now := time.Now(); now.Unix() != w.dateAt {
+		w.date, w.dateAt = now.UTC().AppendFormat(w.date[:0], http.TimeFormat), now.Unix()
+	}
 	w.out = append(append(append(w.out, "Date: "...), w.date...), "\r\n"...)
 	if w.chunked() {
 		w.add("Transfer-Encoding", "chunked")

@@ -114,7 +114,7 @@ func (w *webServer) serve(reason func() error) {
 	w.done = make(chan error, len(w.entrances))
 	for _, e := range w.entrances {
 		lane := http1.New(e.front, http1.Options{
-			Handler: handler, Mine: func(r *http.Request) bool { return api.SingleRecord(r) || api.ReadsKeyPage(r) }, Context: w.baseContext(e.front),
+			Handler: handler, Mine: takesFastPath, Waits: api.WorksOnQueue, Context: w.baseContext(e.front),
 			ConnContext: connContext, Staging: w.staging, Logger: w.log,
 			FirstTimeout: headerTimeout, IdleTimeout: idleTimeout, AnswerTimeout: middleware.AnswerTimeout,
 		})
@@ -129,6 +129,10 @@ func (w *webServer) serve(reason func() error) {
 			w.done <- err
 		}()
 	}
+}
+
+func takesFastPath(r *http.Request) bool {
+	return api.SingleRecord(r) || api.ReadsKeyPage(r) || api.WorksOnQueue(r)
 }
 
 // answer has the connection closed behind the answer once the node leaves: a

@@ -115,6 +115,16 @@ func ProducePath(path string) (topic string, ok bool) {
 	return topic, strings.IndexByte(topic, '/') < 0
 }
 
+// WorkerPath splits a path of the form /v1/queues/{queue}/receive or /v1/queues/{queue}/ack.
+func WorkerPath(path string) (queue, operation string, ok bool) {
+	rest, ok := strings.CutPrefix(path, "/v1/queues/")
+	if !ok {
+		return "", "", false
+	}
+	queue, operation, _ = strings.Cut(rest, "/")
+	return queue, operation, queue != "" && (operation == "receive" || operation == "ack")
+}
+
 // RecordPath holds the parameters of /v1/topics/{topic}/keys/{key} or
 // /v1/topics/{topic}/partitions/{partition}/records/{offset}. Those of the other form are empty.
 type RecordPath struct{ Topic, Key, Partition, Offset string }
@@ -136,8 +146,14 @@ func ParseRecordPath(path string) (p RecordPath, ok bool) {
 
 func isSegment(s string) bool { return s != "" && strings.IndexByte(s, '/') < 0 }
 
-// unroutedParam returns a path parameter of a single-record request, which bypasses chi.
+// unroutedParam returns a path parameter of a single-record request or a worker's, which bypass chi.
 func unroutedParam(r *http.Request, name string) string {
+	if queue, _, ok := WorkerPath(r.URL.Path); ok {
+		if name != "queue" {
+			return ""
+		}
+		return queue
+	}
 	if r.Method == http.MethodPost {
 		topic, _ := ProducePath(r.URL.Path)
 		return topic
