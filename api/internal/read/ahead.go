@@ -22,7 +22,7 @@ const (
 	aheadGrowth = 4
 	// aheadTimeout keeps an unavailable leader from delaying a page that does not need it.
 	aheadTimeout = 2 * time.Second
-	// maxAheadFailures is how often reading ahead may fail to serve its own fetch before the reader gives it up.
+	// maxAheadFailures is how often reading ahead may be in vain before the reader gives it up.
 	maxAheadFailures = 3
 )
 
@@ -74,7 +74,13 @@ func (a *readAhead) drop(ps *partitionState) {
 	}
 }
 
-func (a *readAhead) release() { a.results, a.bytes = nil, 0 }
+// release counts unused batches as a failure, or a stream that pauses after each round would read them each time.
+func (a *readAhead) release() {
+	if a.bytes > 0 {
+		a.failures++
+	}
+	a.results, a.bytes = nil, 0
+}
 
 // pass records that a partition has moved on from an offset.
 func (a *readAhead) pass(ps *partitionState, from int64) {
@@ -195,7 +201,10 @@ func (r *Reader) readAheadOf(ctx context.Context, ps *partitionState, offset int
 			a.put(p.parts[i], read)
 		}
 	}
-	if !p.list.Reads[0].Known {
+	switch {
+	case ctx.Err() != nil: // a slow leader or link would delay each later fetch too
+		a.failures = maxAheadFailures
+	case !p.list.Reads[0].Known:
 		a.failures++
 	}
 	if !r.opts.Memory.TryHold(r.heldBytes()) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -233,6 +234,65 @@ func TestLongPartitionsAreNotReadAhead(t *testing.T) {
 			t.Errorf("order %d: read %d bytes instead of %d", order, b.bytes, bytes)
 		}
 	}
+}
+
+// A stream releases its memory whenever a quota makes it pause for long.
+func TestStreamThatReleasesItsMemoryStopsReadingAhead(t *testing.T) {
+	b := newDistantBroker(t, 30)
+	for _, l := range b.logs {
+		l.write(record.CodecNone, 40, 100, 0)
+	}
+	stream := func(broker Broker) (got transcript) {
+		opts := DefaultOptions()
+		b.bytes, opts.Scope, opts.MaxRecords, opts.MaxBytes = 0, WholeTopic, NoLimit, NoLimit
+		r, err := b.engineOf(broker).Open(t.Context(), opts, b.topics...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		for range 60 {
+			if _, _, err := r.Next(t.Context(), &got); err != nil {
+				t.Fatal(err)
+			}
+			r.Release()
+		}
+		return got
+	}
+	want, bytes := stream(b), b.bytes
+	if got := stream(combiningBroker{b}); !slices.Equal(got, want) || b.bytes > 2*bytes {
+		t.Errorf("read %d bytes instead of %d; same records: %v", b.bytes, bytes, slices.Equal(got, want))
+	}
+}
+
+// stalledLeader is a cluster in which the leader of one partition does not respond.
+type stalledLeader struct {
+	combiningBroker
+	partition int32
+	waits     int
+}
+
+func (b *stalledLeader) ReadRemote(ctx context.Context, list server.RemoteReads) {
+	b.combiningBroker.ReadRemote(ctx, list)
+	if i := slices.IndexFunc(list.Reads, func(r server.RemoteRead) bool { return r.Request.Partition == b.partition }); i >= 0 {
+		list.Reads[i].Known = false
+		b.waits++
+		<-ctx.Done()
+	}
+}
+
+func TestStalledLeaderDelaysAReadOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newDistantBroker(t, 2)
+		b.log("a", 0).write(record.CodecNone, 100, 100, 0)
+		b.log("a", 1).write(record.CodecNone, 1, 1, 0) // it sorts last
+		opts := DefaultOptions()
+		opts.Scope, opts.Order, opts.MaxRecords, opts.MaxBytes = WholeTopic, OldestFirst, 9000, NoLimit
+		stalled := &stalledLeader{combiningBroker: combiningBroker{b}, partition: 1}
+		want := b.pages(b.engineOf(b), opts, 1)
+		if got := b.pages(b.engineOf(stalled), opts, 1); !slices.Equal(got, want) || stalled.waits != 1 {
+			t.Errorf("%d waits for the leader; same pages: %v", stalled.waits, slices.Equal(got, want))
+		}
+	})
 }
 
 // withoutLatest is a leader that leaves the lookup of keys to the reader.
