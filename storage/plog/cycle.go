@@ -209,11 +209,7 @@ func (s *Store) run(c *Cycle) error {
 		return err
 	}
 	c.End = s.opts.Now()
-	if s.directs == 0 {
-		s.diskRate.observe(c.Bytes, c.End.Sub(c.SyncStart))
-	} else {
-		s.diskRate.forget()
-	}
+	s.measureDisk(c)
 	s.committedBytes.Add(c.Bytes)
 	s.liveSync.observe(s.opts.Monotonic(), c.End.Sub(c.Start), s.parts)
 	return s.failure() // acknowledge nothing if another goroutine's sync has failed

@@ -38,12 +38,9 @@ const (
 // its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up; see ExpectBacklog.
 // On a disk with less bandwidth, the two meet earlier.
 func (s *Store) wantsDirect(bytes, gathered int64, catchingUp bool) bool {
-	least := s.opts.DirectBytes
+	least := s.directBytes()
 	if least < 0 || bytes == 0 || s.directs >= maxDirect {
 		return false
-	}
-	if s.opts.directDefault {
-		least = s.diskRate.directBytes(least)
 	}
 	return bytes >= least || (catchingUp || gathered/2 >= least) && bytes >= max(least/8, s.opts.DirectBytes/32)
 }

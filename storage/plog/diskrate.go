@@ -13,6 +13,35 @@ const (
 	bandwidthBytes = 64 << 10
 )
 
+// directBytes is Options.DirectBytes, or less on a disk with little bandwidth.
+func (s *Store) directBytes() int64 { return cmp.Or(s.loweredDirect.Load(), s.opts.DirectBytes) }
+
+// writeBehindBytes is Options.WriteBehindBytes, or less on a disk with little bandwidth. A direct write also syncs
+// the log's earlier journaled bytes, and its commit cycle must not wait long for those.
+func (s *Store) writeBehindBytes() int64 {
+	if lowered := s.loweredDirect.Load(); lowered > 0 {
+		return min(s.opts.WriteBehindBytes, 4*lowered)
+	}
+	return s.opts.WriteBehindBytes
+}
+
+// measureDisk adjusts directBytes to a commit cycle that has just been synced.
+func (s *Store) measureDisk(c *Cycle) {
+	if !s.opts.directDefault {
+		return
+	}
+	if s.directs == 0 {
+		s.diskRate.observe(c.Bytes, c.End.Sub(c.SyncStart))
+	} else {
+		s.diskRate.forget()
+	}
+	lowered := s.diskRate.directBytes(s.opts.DirectBytes)
+	if lowered == s.opts.DirectBytes {
+		lowered = 0
+	}
+	s.loweredDirect.Store(lowered)
+}
+
 // diskRate estimates the disk's bandwidth from the journal's writes. Only the committer uses it.
 type diskRate struct {
 	latency time.Duration

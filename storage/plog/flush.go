@@ -29,7 +29,7 @@ func (s *Store) writeBehind() error {
 		return l.writeBack(minBytes)
 	})
 	// A pass visits every log, so many logs make passes rarer.
-	step := max(s.opts.WriteBehindBytes/4, min(logs.Load()<<10, s.opts.MaxUnwritten/32))
+	step := max(s.writeBehindBytes()/4, min(logs.Load()<<10, s.opts.MaxUnwritten/32))
 	// Producers block at MaxUnwritten, so a threshold near it might never be reached.
 	s.nextWriteBehind.Store(min(s.unwritten.Load()+step, s.opts.MaxUnwritten/2))
 	if err != nil {
@@ -41,7 +41,7 @@ func (s *Store) writeBehind() error {
 // needsWriteBehind reports whether enough bytes are waiting in memory to run writeBehind. That function skips
 // small logs, so their bytes remain. nextWriteBehind keeps those bytes from triggering one run after another.
 func (s *Store) needsWriteBehind() bool {
-	return s.unwritten.Load() >= max(s.opts.WriteBehindBytes, s.nextWriteBehind.Load())
+	return s.unwritten.Load() >= max(s.writeBehindBytes(), s.nextWriteBehind.Load())
 }
 
 // writeBack writes the log's journaled batches to segments if they total at least minBytes. The background writer

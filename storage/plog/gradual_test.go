@@ -129,41 +129,25 @@ func fillLog(t *testing.T, s *Store, cfg Config) *Log {
 }
 
 func TestBackgroundWritesReachTheDiskInSteps(t *testing.T) {
-	for name, c := range map[string]struct {
-		tune func(*Options)
-		work func(*testing.T, *gradualDisk, *Store, *Log) error
-	}{
-		"write-behind": {tune: func(o *Options) { o.WriteBehindBytes = 1 << 20 }},
-		"checkpoint":   {tune: func(o *Options) { o.CheckpointBytes = 1 << 20 }},
-		"snapshot": {work: func(_ *testing.T, _ *gradualDisk, _ *Store, l *Log) error {
-			return l.SaveState(30, make([]byte, 1<<20))
-		}},
-		"compaction": {work: func(t *testing.T, d *gradualDisk, s *Store, _ *Log) error {
+	for name, work := range map[string]func(*gradualDisk, *Store, *Log) error{
+		"write-behind": func(_ *gradualDisk, s *Store, _ *Log) error { return s.writeBehind() },
+		"checkpoint":   func(_ *gradualDisk, s *Store, _ *Log) error { return s.Checkpoint(t.Context()) },
+		"snapshot":     func(_ *gradualDisk, _ *Store, l *Log) error { return l.SaveState(30, make([]byte, 1<<20)) },
+		"compaction": func(d *gradualDisk, s *Store, _ *Log) error {
 			err := s.Checkpoint(t.Context())
 			d.locked(func() { d.writtenBack = 0 })
 			return errors.Join(err, s.Maintain(t.Context()))
-		}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newGradualDisk()
-			o := d.options(t)
-			if c.tune != nil {
-				c.tune(&o)
-			}
-			s := openStore(t, o)
+			s := openStore(t, d.options(t))
 			l := fillLog(t, s, Config{Compact: true, SegmentBytes: 2 << 20})
-			if c.work != nil {
-				if err := c.work(t, d, s, l); err != nil {
-					t.Fatal(err)
-				}
-			}
-			wait.Until(t, "a megabyte is written back", func() (done bool) {
-				d.locked(func() { done = d.writtenBack >= 1e6 })
-				return done
-			})
+			wait.Until(t, "the commit cycle has ended", func() bool { _, busy := s.Turns(); return !busy })
+			err := work(d, s, l)
 			d.locked(func() {
-				if d.largestWrite > writebackStep {
-					t.Errorf("the disk got %d bytes at once", d.largestWrite)
+				if err != nil || d.writtenBack < 1e6 || d.largestWrite > writebackStep {
+					t.Errorf("%d bytes were written back, and the disk got %d at once: %v", d.writtenBack, d.largestWrite, err)
 				}
 			})
 		})
@@ -272,5 +256,23 @@ func TestSlowDiskIsWrittenDirectlyEarlier(t *testing.T) {
 		if direct < c.least || direct > c.greatest {
 			t.Errorf("%s: %d direct cycles", name, direct)
 		}
+	}
+}
+
+// Otherwise the first direct write would sync megabytes within its commit cycle.
+func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
+	d := newGradualDisk()
+	o := d.options(t)
+	o.DirectBytes = 0
+	var ticks atomic.Int64
+	o.Now = func() time.Time { return time.UnixMilli(10 * ticks.Add(1)) }
+	s := openStore(t, o)
+	f := newFeeder(createLog(t, s, testID(1), Config{}))
+	for i := range int64(30) {
+		f.add(rec(1, "", value(0, 70_000)))
+		f.wait(t, i+1)
+	}
+	if direct, behind := s.directBytes(), s.writeBehindBytes(); direct > 70_000 || behind > 4*direct {
+		t.Errorf("direct writes from %d bytes, and write-behind from %d", direct, behind)
 	}
 }
