@@ -14,15 +14,15 @@ const (
 )
 
 // directBytes is Options.DirectBytes, or less on a disk with little bandwidth.
-func (s *Store) directBytes() int64 { return cmp.Or(s.loweredDirect.Load(), s.opts.DirectBytes) }
+func (s *Store) directBytes() int64 { return cmp.Or(s.measuredDirect.Load(), s.opts.DirectBytes) }
 
-// writeBehindBytes is Options.WriteBehindBytes, or less on a disk with little bandwidth. A direct write also syncs
-// the log's earlier journaled bytes, and its commit cycle must not wait long for those.
+// writeBehindBytes limits Options.WriteBehindBytes to a few direct writes. Such a write also syncs the log's earlier
+// journaled bytes, and its commit cycle must not wait long for those.
 func (s *Store) writeBehindBytes() int64 {
-	if lowered := s.loweredDirect.Load(); lowered > 0 {
-		return min(s.opts.WriteBehindBytes, 4*lowered)
+	if !s.opts.directDefault {
+		return s.opts.WriteBehindBytes
 	}
-	return s.opts.WriteBehindBytes
+	return min(s.opts.WriteBehindBytes, 4*s.directBytes())
 }
 
 // measureDisk adjusts directBytes to a commit cycle that has just been synced.
@@ -35,11 +35,7 @@ func (s *Store) measureDisk(c *Cycle) {
 	} else {
 		s.diskRate.forget()
 	}
-	lowered := s.diskRate.directBytes(s.opts.DirectBytes)
-	if lowered == s.opts.DirectBytes {
-		lowered = 0
-	}
-	s.loweredDirect.Store(lowered)
+	s.measuredDirect.Store(s.diskRate.directBytes(s.opts.DirectBytes))
 }
 
 // diskRate estimates the disk's bandwidth from the journal's writes. Only the committer uses it.
@@ -57,7 +53,11 @@ func (r *diskRate) observe(bytes int64, took time.Duration) {
 	case bytes >= bandwidthBytes:
 		// The limit keeps one stall from counting as a slow disk.
 		sample := min(float64(max(took-r.latency, 0))/float64(bytes), float64(directTime)/(bandwidthBytes/2))
-		r.perByte += (sample - r.perByte) / 16
+		if sample < r.perByte { // a slow disk delays every write, but a busy CPU only some
+			r.perByte = (r.perByte + sample) / 2
+		} else {
+			r.perByte += (sample - r.perByte) / 16
+		}
 	}
 }
 

@@ -16,7 +16,8 @@ import (
 // gradualDisk is a vfs.Gradual that records how many bytes each call gives the disk to do.
 type gradualDisk struct {
 	*vfs.Mem
-	free atomic.Int64
+	free    atomic.Int64
+	perByte time.Duration // of writeback
 
 	mu                       sync.Mutex
 	unwritten                map[string]int64 // by segment or snapshot, the bytes that its next sync has to write
@@ -32,7 +33,7 @@ type gradualFile struct {
 }
 
 func newGradualDisk() *gradualDisk {
-	d := &gradualDisk{Mem: vfs.NewMem(), unwritten: map[string]int64{}}
+	d := &gradualDisk{Mem: vfs.NewMem(), unwritten: map[string]int64{}, perByte: 50 * time.Nanosecond}
 	d.free.Store(1 << 40)
 	return d
 }
@@ -103,11 +104,14 @@ func (d *gradualDisk) deletedBytes() (n int64) {
 	return n
 }
 
-// options stops the clock, so that the store counts as serving live writes after its first.
+// options has a clock that only writeback advances, so that the store keeps counting as serving live writes.
 func (d *gradualDisk) options(t *testing.T) Options {
 	o := testOptions(t, d)
 	o.JournalFileBytes, o.DirectBytes, o.MaintenanceRate = 8<<20, -1, -1
-	o.Monotonic = func() time.Duration { return 0 }
+	o.Monotonic = func() (now time.Duration) {
+		d.locked(func() { now = time.Duration(d.writtenBack) * d.perByte })
+		return now
+	}
 	var ticks atomic.Int64
 	o.Now = func() time.Time { return time.UnixMicro(ticks.Add(1)) }
 	o.sleep = func(context.Context, time.Duration) {}
@@ -146,12 +150,23 @@ func TestBackgroundWritesReachTheDiskInSteps(t *testing.T) {
 			wait.Until(t, "the commit cycle has ended", func() bool { _, busy := s.Turns(); return !busy })
 			err := work(d, s, l)
 			d.locked(func() {
-				if err != nil || d.writtenBack < 1e6 || d.largestWrite > writebackStep {
+				if err != nil || d.writtenBack < 1e6 || d.largestWrite > minWritebackStep {
 					t.Errorf("%d bytes were written back, and the disk got %d at once: %v", d.writtenBack, d.largestWrite, err)
 				}
 			})
 		})
 	}
+}
+
+func TestWritebackStepsGrowOnAFastDisk(t *testing.T) {
+	d := newGradualDisk()
+	d.perByte = 2 * time.Nanosecond
+	err := fillLog(t, openStore(t, d.options(t)), Config{}).SaveState(30, make([]byte, 16<<20))
+	d.locked(func() {
+		if took := time.Duration(d.largestWrite) * d.perByte; err != nil || took < writebackTime/2 || took > writebackTime {
+			t.Errorf("the longest step took %v: %v", took, err)
+		}
+	})
 }
 
 func TestFailedWritebackIsFatal(t *testing.T) {
@@ -274,5 +289,16 @@ func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
 	}
 	if direct, behind := s.directBytes(), s.writeBehindBytes(); direct > 70_000 || behind > 4*direct {
 		t.Errorf("direct writes from %d bytes, and write-behind from %d", direct, behind)
+	}
+	next := int64(30)
+	wait.Until(t, "small writes are written back", func() (done bool) {
+		f.add(rec(1, "", value(0, 10_000)))
+		next++
+		f.wait(t, next)
+		d.locked(func() { done = d.writtenBack > 0 })
+		return done
+	})
+	if next*10_000 >= s.opts.WriteBehindBytes {
+		t.Errorf("write-behind began after %d records", next)
 	}
 }

@@ -32,7 +32,8 @@ type Store struct {
 	unwritten      atomic.Int64  // bytes not yet in segments
 	tailCost       atomic.Int64  // bytes of memory used by all logs' caches of recent batches
 	replayBytes    atomic.Int64  // bytes that recovery would have to read
-	loweredDirect  atomic.Int64  // see directBytes; 0 on a fast disk
+	measuredDirect atomic.Int64  // see directBytes
+	writebackStep  atomic.Int64  // see writeInSteps; 0 before its first step
 	committedBytes atomic.Int64  // of all commit cycles so far
 	clock          clock
 	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet

@@ -12,8 +12,10 @@ import (
 // writes, background work sends its bytes to the disk in small steps before it syncs them, and pauses in between.
 
 const (
-	// writebackStep is the usual size of a step.
-	writebackStep = 128 << 10
+	// A step grows from minWritebackStep to maxWritebackStep while it takes less than half of writebackTime.
+	minWritebackStep = 128 << 10
+	maxWritebackStep = 4 << 20
+	writebackTime    = 4 * time.Millisecond
 	// writebackFileCost is the least that a file counts for, because the disk also limits operations per second.
 	writebackFileCost = 16 << 10
 	// maxWritebackFiles limits the files that one step opens.
@@ -37,7 +39,9 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 		live := s.committedBytes.Load() - committed
 		committed += live
 		step = step[:0]
-		for room := max(writebackStep, 2*live); room > 0 && done < len(ranges) && len(step) < maxWritebackFiles; {
+		size := max(s.writebackStep.Load(), minWritebackStep)
+		room := max(size, 2*live)
+		for room > 0 && done < len(ranges) && len(step) < maxWritebackFiles {
 			r := &ranges[done]
 			n := min(r.Bytes, room)
 			step = append(step, vfs.Range{Name: r.Name, Offset: r.Offset, Bytes: n})
@@ -50,8 +54,14 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 		if err := s.failOnSyncError(s.gradual.WriteBack(step)); err != nil {
 			return done, err
 		}
-		if 2*live <= writebackStep && done < len(ranges) {
-			s.opts.sleep(s.running, min(s.opts.Monotonic()-began, maxWritebackPause))
+		took := s.opts.Monotonic() - began
+		if took > writebackTime && 2*live <= size {
+			s.writebackStep.Store(size / 2)
+		} else if took < writebackTime/2 && room <= 0 {
+			s.writebackStep.Store(min(size+size/4, maxWritebackStep))
+		}
+		if 2*live <= size && done < len(ranges) {
+			s.opts.sleep(s.running, min(took, maxWritebackPause))
 		}
 	}
 	return done, nil
@@ -59,7 +69,7 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 
 // writeBackFile sends n bytes at an offset of a file that compaction or a snapshot is writing to the disk.
 func (s *Store) writeBackFile(name string, offset, n int64) error {
-	if n <= writebackStep || !s.pacesWriteback() {
+	if n <= minWritebackStep || !s.pacesWriteback() {
 		return nil
 	}
 	_, err := s.writeInSteps([]vfs.Range{{Name: name, Offset: offset, Bytes: n}}, s.diskFull.Load)
