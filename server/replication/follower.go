@@ -8,7 +8,9 @@ import (
 	"log/slog"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -103,8 +105,10 @@ type fetchedPartition struct {
 	cancel    func()
 	queued    bool
 	repairing bool // the log is being truncated or reset, or a snapshot installed; responses are ignored
-	rejected  bool // in Fetcher.rejected
-	paused    bool // in Fetcher.paused
+	// repairs counts the starts and ends of repairs. A position that was read before the last one may be outdated.
+	repairs  atomic.Uint64
+	rejected bool // in Fetcher.rejected
+	paused   bool // in Fetcher.paused
 	// requested means that a request for batches is outstanding. Unrequested batches are dropped, because
 	// the log may have changed since the leader sent them.
 	requested bool
@@ -376,12 +380,14 @@ func (f *Fetcher) positions(dst []Position) []Position {
 	}
 	f.mu.Unlock()
 	for _, c := range take {
+		repairs := c.repairs.Load()
 		p, ok := c.followed.Position()
 		if !ok {
 			continue
 		}
 		f.mu.Lock()
-		if c.removed { // its position would follow the removal, and add the partition to the session again
+		// A position after a removal would add the partition to the session again. The end of a repair queues a new one.
+		if c.removed || c.repairs.Load() != repairs {
 			f.mu.Unlock()
 			continue
 		}
@@ -533,6 +539,7 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk
 func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn func() error) {
 	f.mu.Lock()
 	c.repairing = true
+	c.repairs.Add(1)
 	c.endRequest()
 	f.mu.Unlock()
 	wg.Go(func() {
@@ -547,6 +554,10 @@ func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn
 		}
 		f.mu.Lock()
 		c.repairing = false
+		c.repairs.Add(1)
+		if c.paused { // the leader ignores its reports until it requests batches
+			c.paused, f.paused = false, slices.DeleteFunc(f.paused, func(p *fetchedPartition) bool { return p == c })
+		}
 		f.mu.Unlock()
 		f.enqueue(c)
 	})

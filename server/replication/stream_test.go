@@ -184,3 +184,34 @@ func TestBusyPartitionDoesNotHoldBackHighWatermarks(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// repairedMeanwhile runs a function between reading a position and returning it.
+type repairedMeanwhile struct {
+	*tape
+	meanwhile func()
+}
+
+func (r *repairedMeanwhile) Position() (Position, bool) {
+	p, ok := r.tape.Position()
+	if fn := r.meanwhile; fn != nil {
+		r.meanwhile = nil
+		fn()
+	}
+	return p, ok
+}
+
+func TestPositionFromBeforeARepairIsNotSent(t *testing.T) {
+	s := newStream(t)
+	follower := &repairedMeanwhile{tape: s.follower}
+	s.fetcher.Add(partitionID(0), follower)
+	s.leader.append(0, "abcd")
+	s.settle()
+	s.follower.sync()
+	follower.meanwhile = func() { s.deliver([][]byte{AppendData(nil, &Data{ID: partitionID(0), Code: CodeBelowStart})}) }
+	for _, msg := range s.fetcher.Next() {
+		var f Fetch
+		if err := DecodeFetch(msg, &f); err != nil || f.Positions[0].Offset != 0 {
+			t.Errorf("the emptied follower reported %+v, %v", f.Positions, err)
+		}
+	}
+}
