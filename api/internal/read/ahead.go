@@ -33,6 +33,7 @@ type readAhead struct {
 	failures int
 	passed   int64     // offsets that readOnce has moved past
 	listedAt time.Time // of the last listOffsets
+	stalled  bool      // a renewal has timed out, and each further one would probably wait as long
 }
 
 type partitionKey struct {
@@ -215,10 +216,11 @@ func (r *Reader) readAheadOf(ctx context.Context, ps *partitionState, offset int
 
 // renewFollowers lets this node's followers go on serving a long read. Each would otherwise ask its leader separately.
 func (r *Reader) renewFollowers(ctx context.Context) {
-	if at := r.ahead.listedAt; r.nearest() && !at.IsZero() && r.engine.Now().Sub(at) >= replica.LeaderOffsetsTTL/4*3 {
+	if at := r.ahead.listedAt; r.nearest() && !r.ahead.stalled && !at.IsZero() && r.engine.Now().Sub(at) >= replica.LeaderOffsetsTTL/4*3 {
 		ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
 		defer cancel()
 		r.listOffsets(ctx, false, func(ps *partitionState) bool { return !ps.exhausted && !ps.done() })
+		r.ahead.stalled = ctx.Err() != nil
 	}
 }
 
