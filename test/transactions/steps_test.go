@@ -39,18 +39,22 @@ func TestMarkersGetMoreTimeThanTheDecisionTook(t *testing.T) {
 	w := newWorld(t, servertest.WithFS(disk))
 	w.c.Close()
 	marks := &timedMarks{Marks: w.n.Broker.LedLogs(), deadline: make(chan time.Time, 1)}
+	logs := &countedLogs{Logs: w.n.Broker.LedLogs()}
+	logs.single.Store(true)
+	w.logs = logs
 	w.c = w.open(marks)
 	w.front()
 	b := w.begin(requestOf("order", "body"))
 
 	slow := disk.Add(vfs.Rule{Op: vfs.OpSync, Glob: "journal/*", Block: true})
 	defer slow.Remove()
-	finished := make(chan error, 1)
+	before, finished := logs.records.Load(), make(chan error, 1)
 	go func() {
 		_, err := w.f.Finish(w.ctx, transactions.Ending{ID: "order", Producer: b.Producer, Commit: true})
 		finished <- err
 	}()
-	<-slow.Entered()
+	// A blocked sync proves nothing, because the journal also syncs its spare files.
+	wait.Until(t, "the decision is appended", func() bool { return logs.records.Load() > before })
 	w.c.OpenKafkaTransactions() // waits for the lock under which the write reads the clock
 	w.passed.Add(int64(writeTime))
 	decided := time.Now()
