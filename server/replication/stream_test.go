@@ -185,6 +185,17 @@ func TestBusyPartitionDoesNotHoldBackHighWatermarks(t *testing.T) {
 	}
 }
 
+// The leader ignores the reports of a repaired follower, so one that stayed paused would get no new log start.
+func TestRepairResumesAPausedPartition(t *testing.T) {
+	s := newStream(t)
+	c := s.fetcher.parts[partitionID(0)]
+	c.paused, s.fetcher.paused = true, append(s.fetcher.paused, c)
+	s.deliver([][]byte{AppendData(nil, &Data{ID: partitionID(0), Code: CodeBelowStart})})
+	if sent := s.fetcher.positions(nil); len(sent) != 1 || !sent[0].Wants || len(s.fetcher.paused) > 0 {
+		t.Errorf("the follower sent %+v, and has %d paused partitions", sent, len(s.fetcher.paused))
+	}
+}
+
 // repairedMeanwhile runs a function between reading a position and returning it.
 type repairedMeanwhile struct {
 	*tape

@@ -24,7 +24,8 @@
 // segments and writes checkpoints (checkpoint.go). A checkpoint records how far each log is durable in
 // segments, and where its journal replay starts. After a checkpoint, the writer recycles the journal
 // files that no log needs and removes obsolete files. Retention, compaction and scrubbing run
-// concurrently (maintain.go). They measure ages with the store's own clock (clock.go).
+// concurrently (maintain.go). They measure ages with the store's own clock (clock.go). Large writes (writeback.go)
+// and deletions (deletion.go) reach the disk in steps.
 //
 // # Invariants
 //

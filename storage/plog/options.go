@@ -31,7 +31,8 @@ type Options struct {
 	// memory. Reserve blocks at the limit. Default 256 MiB.
 	MaxUnwritten int64
 	// WriteBehindBytes is how many journaled bytes may accumulate before the background
-	// writer writes them to segments. Default MaxUnwritten/8, at most 8 MiB.
+	// writer writes them to segments. Default MaxUnwritten/8, at most 8 MiB. With the default
+	// DirectBytes, it is at most four times that.
 	WriteBehindBytes int64
 	// CheckpointBytes limits how much recovery has to read. A checkpoint is taken each time this many
 	// bytes have been written, to the journal or directly to segments. Default 2 × JournalFileBytes.
