@@ -39,14 +39,18 @@ func (s *Store) wake() {
 	}
 }
 
-// runCommitter runs commit cycles until the store is closed. There is no timer: logs that get new batches during
+// runCommitter runs commit cycles until the store is closed. Logs that get new batches during
 // a cycle are written by the next one, which starts as soon as the current cycle's sync has returned.
 func (s *Store) runCommitter() {
 	defer s.committer.Done()
 	defer s.preparations.Wait()
 	for {
+		idle := !s.hasWork()
 		select {
 		case <-s.wakeup:
+			if idle {
+				s.awaitTransaction()
+			}
 		case <-s.stopping:
 			s.preparations.Wait() // each queues its log again
 			if s.aborted.Load() || !s.hasWork() {
@@ -60,6 +64,7 @@ func (s *Store) runCommitter() {
 		// Let the producers that the last commit cycle acknowledged append their next batches first. One cycle for
 		// all of them is cheaper than two smaller ones. Gosched returns at once if no other goroutine is runnable.
 		runtime.Gosched()
+		s.transactional.Store(false)
 		s.opts.Staging.Lock()
 		s.turns.Add(1)
 		s.opts.Staging.Unlock()
@@ -72,6 +77,19 @@ func (s *Store) runCommitter() {
 			s.failOwners(cmp.Or(s.failure(), ErrClosed))
 			return
 		}
+	}
+}
+
+// awaitTransaction delays the commit cycle of an idle store that has got part of a transaction. The parts for its other
+// partitions arrive from their leaders moments later, and would otherwise wait for two syncs.
+func (s *Store) awaitTransaction() {
+	const (
+		share   = 8                // the wait is this fraction of a commit cycle
+		minWait = time.Millisecond // a shorter sleep takes about as long
+		maxWait = 5 * time.Millisecond
+	)
+	if wait := time.Duration(s.liveSync.typical.Load()) / share; wait >= minWait && s.transactional.Load() {
+		s.opts.sleep(s.running, min(wait, maxWait))
 	}
 }
 

@@ -118,7 +118,7 @@ func (l *Log) SetCommitted(hw, stable int64) {
 func (l *Log) HighWatermark() int64 { return l.hw.Load() }
 
 // MarkDirty makes the next commit cycle call the owner's Seal and write the appended batches. It is
-// cheap and idempotent. The cycle starts as soon as the previous one has ended; there is no timer.
+// cheap and idempotent. The cycle starts as soon as the previous one has ended, but see awaitTransaction.
 func (l *Log) MarkDirty() {
 	if l.dirty.Load() || l.dirty.Swap(true) {
 		return
@@ -151,6 +151,9 @@ func (l *Log) Append(batch []byte, h record.Header) {
 	l.push(batch, &h)
 	l.staged += int64(len(batch))
 	l.mu.Unlock()
+	if h.Transactional() {
+		l.s.transactional.Store(true)
+	}
 }
 
 // push appends a batch to the in-memory tail and updates the log's counters. The caller holds l.mu.

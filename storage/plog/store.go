@@ -58,6 +58,8 @@ type Store struct {
 	opsErr     error // once set, new operations fail with this error
 	spareQueue []*Log
 	wakeup     chan struct{} // capacity 1; signals that queue or ops has work
+	// transactional is set if a batch or marker of a transaction was appended since the last commit cycle began.
+	transactional atomic.Bool
 
 	// These fields belong to the goroutine that runs the commit cycles.
 	lsn      uint64 // log sequence number of the next journal frame
