@@ -21,6 +21,8 @@ const (
 	slowWait = time.Second
 	// markFactor is how many times as long as its decision a marker may take on a healthy partition.
 	markFactor = 4
+	// completionDelay is how long the record of a completed request waits for another write of its shard.
+	completionDelay = 5 * time.Second
 	// The pause before a marker is sent again doubles from leastPause to mostPause.
 	leastPause = 10 * time.Millisecond
 	mostPause  = time.Second
@@ -105,7 +107,7 @@ func (s *shard) mark(t *txn.Txn, decisionTook time.Duration) {
 }
 
 // complete ends the transaction of a request, whose markers are committed, and leaves its record to the
-// shard's next write or tick. A write now would start a commit cycle just as the client sends its next
+// shard's next write; see completionDelay. A write now would start a commit cycle just as the client sends its next
 // request, which would then wait for two syncs. If the record is lost, the markers are sent again.
 func (s *shard) complete(t *txn.Txn) {
 	s.mu.Lock()

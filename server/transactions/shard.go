@@ -333,8 +333,10 @@ func (s *shard) confirm(ctx context.Context) error {
 func (s *shard) Tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.writeCompleted()
 	now := s.c.clock.Steady()
+	if len(s.completed) > 0 && now-s.completed[0].Changed >= completionDelay.Milliseconds() {
+		s.writeCompleted()
+	}
 	for e := range s.active {
 		if e.t.State != txn.Ongoing || e.expires {
 			continue

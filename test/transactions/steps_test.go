@@ -105,5 +105,6 @@ func TestCompletionSharesTheNextWrite(t *testing.T) {
 		}
 	}
 	logs.single.Store(true)
+	w.passed.Add(int64(5 * time.Second))
 	wait.Until(t, "a tick writes the last completion", func() bool { return logs.records.Load() == 10 })
 }
