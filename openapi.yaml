@@ -2033,6 +2033,12 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - name: wait_visible
+          in: query
+          description: >-
+            Whether the response waits until every partition has received the commit. With `false`, it is sent as soon
+            as the commit is durable, so a read right after it may not see the records yet.
+          schema: {type: boolean, default: true}
       requestBody:
         required: true
         content:

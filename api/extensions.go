@@ -29,6 +29,7 @@ type extensions struct {
 	sessions     sessionEnder      // if nil, administrators cannot revoke other users' sessions
 	denials      denialCounter     // if nil, the security state omits the number of dropped denials
 	transactions ownedTransactions // if nil, transactions cannot be selected by owner
+	coordinators coordinatorFinder // if nil, the node that receives a transaction always writes its records
 	jobs         queueJobs         // if nil, the routes of jobs respond with 404
 	contentTypes contentTypeGate   // if nil, a queue's description omits the content type "record"
 }
@@ -75,6 +76,8 @@ type sessionEnder interface {
 	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
 }
 
+type coordinatorFinder interface{ Coordinates(id string) bool }
+
 type denialCounter interface{ RefusalsDropped() int }
 
 type ownedTransactions interface {
@@ -85,7 +88,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, q, q}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -101,6 +104,7 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.sessions, _ = d.Security.(sessionEnder)
 	e.denials, _ = d.Security.(denialCounter)
 	e.transactions, _ = d.Transactions.(ownedTransactions)
+	e.coordinators, _ = d.Transactions.(coordinatorFinder)
 	e.jobs, _ = d.Queues.(queueJobs)
 	e.contentTypes, _ = d.Queues.(contentTypeGate)
 	return e

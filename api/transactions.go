@@ -10,7 +10,6 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
-	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -50,7 +49,7 @@ type transactionStatusJSON struct {
 	State   string           `json:"state"`
 	Changed int64            `json:"changed"`
 	Owner   string           `json:"owner,omitempty"`
-	Records []write.Location `json:"records,omitzero"`
+	Records []transactions.Location `json:"records,omitzero"`
 }
 
 func newTransactionStatusJSON(t *transactions.Told) (*transactionStatusJSON, error) {
@@ -146,7 +145,7 @@ func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) error {
 		if out.Request, err = newTransactionStatusJSON(d.Request); err != nil {
 			return err
 		}
-		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p write.Location) bool { return hidden(p.Topic) })
+		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p transactions.Location) bool { return hidden(p.Topic) })
 		owner := d.Request.Owner
 		if isOwn(who, owner) && !seesAsOwner(who, owner) && len(out.Partitions)+len(out.Request.Records) == 0 {
 			if err := s.authz.Require(who, auth.Describe, aTransactionalID(d.ID)); err != nil {

@@ -274,3 +274,34 @@ func TestTransactionHasTheBodyLimitOfBatches(t *testing.T) {
 		}
 	}
 }
+
+// Two of the three nodes hand a request's records to its coordinator, whose response must be the same.
+func TestTransactionHasTheSameResultOnEveryNode(t *testing.T) {
+	t.Parallel()
+	c := servertest.StartCluster(t, 3)
+	call(t, c.Nodes[0], "PUT /v1/topics/z", []byte(`{"partitions":2}`), asJSON).want(http.StatusCreated)
+	const records = `"produce":[{"topic":"z","partition":1,"value":"1"},{"topic":"a","value":"2"},{"topic":"z","partition":1,"value":"3"}]}`
+	for i, id := range []string{"AaAa", "AaBB", "BBBB"} { // these have the same coordinator
+		status, a := transact(t, c.Nodes[i], `{"id":"`+id+`",`+records)
+		want := fmt.Sprintf("[{z 1 %d} {a 0 %d} {z 1 %d}]", 3*i, 2*i, 3*i+1)
+		if status != http.StatusOK || a.Duplicate || !a.Visible || fmt.Sprint(a.Records) != want {
+			t.Errorf("node %d: %d %+v, want the records %s", i+1, status, a, want)
+		}
+		if got := get[valuesPage](t, c.Nodes[i], "/v1/topics/z/records?from=earliest").Records; len(got) != 2*(i+1) {
+			t.Errorf("node %d reads %v", i+1, got)
+		}
+	}
+	for i, n := range c.Nodes {
+		var a transacted
+		if status := post(t, n, "/v1/transactions?wait_visible=false", "{"+records, &a); status != http.StatusOK || a.Duplicate {
+			t.Fatalf("node %d: %d %+v", i+1, status, a)
+		}
+		if !n.Node().Transactions().Coordinates(a.ID) {
+			t.Errorf("node %d chose the id %s, which another node coordinates", i+1, a.ID)
+		}
+	}
+	wait.Until(t, "the records are visible", func() bool {
+		return len(get[valuesPage](t, c.Nodes[0], "/v1/topics/z/records?from=earliest").Records) == 12
+	})
+	call(t, c.Nodes[0], "POST /v1/transactions?wait_visible=soon", []byte("{"+records), asJSON).want(http.StatusBadRequest)
+}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -27,11 +28,30 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
+// transactionQuery is the query of POST /v1/transactions.
+type transactionQuery struct {
+	writeQuery
+	noWait bool
+}
+
+const waitVisibleParam = "wait_visible"
+
+func (q *transactionQuery) Names() []string { return append(q.writeQuery.Names(), waitVisibleParam) }
+
+func (q *transactionQuery) Set(name, v string) error {
+	if name != waitVisibleParam {
+		return q.writeQuery.Set(name, v)
+	}
+	wait, err := request.ParseBool(name, v)
+	q.noWait = !wait
+	return err
+}
+
 // postTransaction implements POST /v1/transactions: records for several topics, and a
 // group's offsets, are applied together or not at all.
 func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
-	query, err := parseWriteQuery(r)
-	if err != nil {
+	var query transactionQuery
+	if err := cmp.Or(request.ParseQuery(r.URL.RawQuery, &query), query.encoding.Check()); err != nil {
 		return err
 	}
 	if request.BodyType(r) != response.TypeJSON {
@@ -60,8 +80,8 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	if parsed.ID == "" {
 		parsed.ID = replay.Key(r)
 	}
-	begin := transactions.Request{ID: parsed.ID, Owner: userOf(who), Unnamed: parsed.ID == ""}
-	if query != (writeQuery{}) { // the same body with another delay or schema is another request
+	begin := transactions.Request{ID: parsed.ID, Owner: userOf(who), Unnamed: parsed.ID == "", NoWait: query.noWait}
+	if query.writeQuery != (writeQuery{}) { // the same body with another delay or schema is another request
 		body = slices.Concat(body, []byte(r.URL.RawQuery))
 	}
 	begin.Hash, begin.Fingerprint = write.TransactionDigests(body, parsed, query.encoding)
@@ -77,11 +97,17 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	if t.Offsets, err = s.offsetsToCommit(ctx, who, parsed.Commit); err != nil {
 		return err
 	}
-	if t.ID, t.Owner, t.Account = parsed.ID, userOf(who), account; t.ID == "" {
-		t.ID = rand.Text()
+	if begin.Unnamed {
+		begin.ID = s.newTransactionID()
+	} else if c := s.ext.coordinators; c != nil && !c.Coordinates(begin.ID) {
+		begin.Records = t.Records()
 	}
-	begin.ID, begin.Partitions = t.ID, t.Partitions()
+	t.ID, t.Owner, t.Account, t.NoWait = begin.ID, begin.Owner, account, query.noWait
+	begin.Partitions = t.Partitions()
 	begun, err := s.beginTransaction(ctx, t, begin)
+	if begun.Applied || errors.Is(err, server.ErrOutcomeUnknown) {
+		t.Charge()
+	}
 	if err != nil {
 		return err
 	}
@@ -91,6 +117,17 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return respondTransaction(w, t.ID, &begun)
+}
+
+// newTransactionID returns a random id. It prefers one that this node coordinates, which saves two round trips.
+func (s *Server) newTransactionID() string {
+	const tries = 32
+	for try := 1; ; try++ {
+		id := rand.Text()
+		if c := s.ext.coordinators; c == nil || try == tries || c.Coordinates(id) {
+			return id
+		}
+	}
 }
 
 // respondIfCommitted returns rejection, unless the request is the retry of a committed transaction
@@ -121,13 +158,14 @@ func (s *Server) respondIfCommitted(ctx context.Context, w http.ResponseWriter, 
 	return rejection
 }
 
-// respondTransaction reports a commit. b.Committed means that an earlier request made it.
+// respondTransaction reports a commit.
 func respondTransaction(w http.ResponseWriter, name string, b *transactions.Begun) error {
 	id, err := json.Marshal(name)
 	if err != nil {
 		return err
 	}
-	out := fmt.Appendf(nil, `{"id":%s,"duplicate":%t,"visible":%t,"records":%s}`+"\n", id, b.Committed, b.Visible, b.Answer)
+	duplicate := b.Committed && !b.Applied
+	out := fmt.Appendf(nil, `{"id":%s,"duplicate":%t,"visible":%t,"records":%s}`+"\n", id, duplicate, b.Visible, b.Answer)
 	response.WriteSmall(w, http.StatusOK, "", out)
 	return nil
 }

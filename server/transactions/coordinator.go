@@ -64,6 +64,8 @@ type Options struct {
 	Peer   func(node server.NodeID) Peer
 	Node   server.NodeID
 	Now    func() time.Time
+	// Appender writes Request.Records. If it is nil, the node that received the request does.
+	Appender Appender
 	// Monotonic is the time since some moment; it never jumps, as Now may. Nil:
 	// by Now.
 	Monotonic func() time.Duration

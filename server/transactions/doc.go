@@ -25,5 +25,6 @@
 //
 // An HTTP request that writes many records atomically is also a transaction. It is
 // identified by the id that the client gives it, and is applied once, whichever nodes
-// handle its retries (requests.go).
+// handle its retries (requests.go). A small one is written by its coordinator
+// (delegate.go).
 package transactions

@@ -50,6 +50,11 @@ type Request struct {
 	// Distinct asserts that this is not a retry of a request with the same id that has
 	// neither an owner nor a fingerprint.
 	Distinct bool `json:",omitempty"`
+	// Records, if set, lets a coordinator on another node write and commit the request. The request must have an
+	// id: one without is soon forgotten, so a delayed message could apply it again.
+	Records *Records `json:",omitempty"`
+	// NoWait is as in Ending.
+	NoWait bool `json:",omitempty"`
 }
 
 // newAttempt makes the number of an attempt: half of it is chance, the other tells
@@ -75,6 +80,11 @@ type Begun struct {
 	// with Finish.
 	Committed, Visible bool
 	Answer             []byte
+	// Applied is set with Committed if this call has committed Request.Records, so it is no duplicate.
+	Applied bool `json:",omitempty"`
+	// InDoubt is set if a coordinator that got Request.Records did not respond. It may commit them even
+	// after an abort, so every later error has an unknown outcome.
+	InDoubt bool `json:"-"`
 	// Else its batches are written by this producer, for this transactional id;
 	// their partitions are in the transaction already, as Admit would tell.
 	Name     string
@@ -89,6 +99,7 @@ type Ending struct {
 	Producer txn.Producer
 	Commit   bool
 	Answer   []byte // for those who repeat the request
+	NoWait   bool   `json:"-"` // a commit returns when it is durable, without waiting for its markers
 	operator bool   // who aborts it
 }
 
@@ -161,7 +172,7 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 				return Begun{Name: q.Name, Producer: q.Producer, Number: d.t.Number}, nil
 			}
 			answer, err := s.answer(ctx, q)
-			return Begun{Committed: true, Visible: d.t == nil, Answer: answer, Producer: q.Producer}, err
+			return Begun{Committed: true, Applied: q.Attempt == r.Attempt, Visible: d.t == nil, Answer: answer, Producer: q.Producer}, err
 		}
 		if ok, err := s.Wait(ctx, d.changed, timeout.C); !ok {
 			return Begun{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrInProgress, r.ID))

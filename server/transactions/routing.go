@@ -108,20 +108,36 @@ func (f *Front) sendHeld(ctx context.Context, node server.NodeID, a txn.Admissio
 // retry waits up to ten seconds for the attempt in flight (then ErrInProgress) and gets
 // its response; with a different body it fails with ErrOtherRequest. The transaction is
 // aborted after ten seconds without Finish, or as soon as this node is down.
+//
+// With r.Records, Begin may also commit the request. An error then matches
+// partition.ErrOutcomeUnknown, unless nothing was applied.
 func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
-	if _, err := f.c.Find(ctx, r.ID); err != nil && !route.Retryable(err) {
+	node, err := f.c.Find(ctx, r.ID)
+	if err != nil && !route.Retryable(err) {
 		return Begun{}, err
 	}
 	r.Attempt = newAttempt(f.c.o.Epoch())
-	res, err := f.do(ctx, r.ID, &call{Op: opBegin, Request: &r})
+	var res route.Result[reply]
+	delegates, inDoubt := err == nil && r.Records != nil && node != f.c.o.Node, false
+	if delegates {
+		res.Response, inDoubt, err = f.delegate(ctx, node, r)
+	}
+	r.Records = nil
+	if !delegates || inDoubt || route.Retryable(err) {
+		res, err = f.do(ctx, r.ID, &call{Op: opBegin, Request: &r})
+	}
 	if errors.Is(err, ErrInProgress) {
 		res, err = f.do(ctx, r.ID, &call{Op: opBegin, Request: &r, Wait: requestTime})
+	}
+	if err != nil && inDoubt {
+		err = fmt.Errorf("%w: commit of %q: %v", partition.ErrOutcomeUnknown, r.ID, err)
 	}
 	if err != nil || res.Response.Begun == nil {
 		return Begun{}, err
 	}
 	b := *res.Response.Begun
-	if b.Committed && !b.Visible { // wait for the markers as the first attempt did; an error cannot undo the commit
+	b.InDoubt = inDoubt
+	if b.Committed && !b.Visible && !r.NoWait { // wait for the markers as Finish does; an error cannot undo the commit
 		b.Visible, _ = f.Finish(ctx, Ending{ID: r.ID, Owner: r.Owner, Producer: b.Producer, Commit: true})
 	}
 	return b, nil
@@ -134,6 +150,9 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 // commit matches partition.ErrOutcomeUnknown, and Begin then reports the outcome.
 func (f *Front) Finish(ctx context.Context, e Ending) (visible bool, err error) {
 	q := &call{Op: opFinish, Ending: &e, Wait: attemptTimeout / 2}
+	if e.NoWait {
+		q.Wait = 0
+	}
 	if !e.Commit {
 		_, err := f.do(ctx, e.ID, q)
 		return false, err
@@ -148,7 +167,7 @@ func (f *Front) Finish(ctx context.Context, e Ending) (visible bool, err error) 
 		return false, err
 	case err != nil:
 		return false, fmt.Errorf("%w: commit of %q: %w", partition.ErrOutcomeUnknown, e.ID, err)
-	case !res.Response.Visible:
+	case !res.Response.Visible && !e.NoWait:
 		res, err = f.do(ctx, e.ID, &call{Op: opFinish, Ending: &e, Wait: visibleTime - q.Wait})
 	}
 	return err == nil && res.Response.Visible, nil

@@ -46,6 +46,7 @@ type call struct {
 type reply struct {
 	Admitted []admitted    `json:",omitempty"`
 	Begun    *Begun        `json:",omitempty"`
+	InDoubt  bool          `json:",omitempty"` // Fault is that of a commit, which may still take effect
 	Visible  bool          `json:",omitempty"`
 	Yes      []bool        `json:",omitempty"`
 	Rejected map[int]fault `json:",omitempty"` // markers, by index
@@ -101,7 +102,10 @@ func (c *Coordinator) handle(ctx context.Context, q *call) (r reply, _ error) {
 		r.Admitted = []admitted{c.admitHeld(ctx, &q.Admissions[0])}
 	case q.Op == opBegin && q.Request != nil:
 		var b Begun
-		b, err = c.begin(ctx, q.Request, q.Wait)
+		if b, err = c.begin(ctx, q.Request, q.Wait); err == nil {
+			err = c.run(ctx, q.Request, &b)
+			r.InDoubt = err != nil
+		}
 		r.Begun = &b
 	case q.Op == opFinish && q.Ending != nil:
 		r.Visible, err = c.finish(ctx, q.Ending, q.Wait)

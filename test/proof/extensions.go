@@ -331,3 +331,8 @@ func (j *kafkaLogs) NoteRejected(topic string, id server.TopicID, p int32, h *re
 		l.NoteRejected(topic, id, p, h, cause)
 	}
 }
+
+func (j *httpTransactions) Coordinates(id string) bool {
+	f, ok := j.Transactions.(interface{ Coordinates(string) bool })
+	return !ok || f.Coordinates(id)
+}

@@ -47,6 +47,8 @@ type world struct {
 	absent func(context.Context, string, int32) bool
 	// logs, if set, is Options.Logs of the next coordinator.
 	logs shard.Logs
+	// appender is Options.Appender of the next coordinator.
+	appender transactions.Appender
 }
 
 func newWorld(t testing.TB, opts ...servertest.Option) *world {
@@ -108,7 +110,7 @@ func (g *gate) set(shut bool) {
 func (w *world) open(marks transactions.Marks) *transactions.Coordinator {
 	began, behind := time.Now(), w.behind
 	c := transactions.New(transactions.Options{
-		Owners: func() bool { return !w.mixed.Load() }, Absent: w.absent,
+		Owners: func() bool { return !w.mixed.Load() }, Absent: w.absent, Appender: w.appender,
 		Topics: w.n.Broker, Logs: cmp.Or[shard.Logs](w.logs, w.n.Broker.LedLogs()), Marks: marks, Node: 1, Partitions: 2, MaxRequests: 16,
 		Epoch: w.epoch.Load, Gone: func(epoch uint64) bool { return epoch == w.lost.Load() },
 		Now: func() time.Time {

@@ -66,7 +66,7 @@ const comparedRecords = 16
 // DiffersFrom reports whether d is committed and provably has other records than t. It is
 // for transactions that were stored without a fingerprint.
 func (t *Transaction) DiffersFrom(ctx context.Context, d *transactions.Description) bool {
-	var stored []Location
+	var stored []transactions.Location
 	if !d.Request.Committed || json.Unmarshal(d.Request.Answer, &stored) != nil {
 		return false
 	}

@@ -27,6 +27,10 @@ import (
 // MaxTransactionPartitions limits the partitions that one transaction writes to.
 const MaxTransactionPartitions = 100
 
+// maxDelegatedBytes limits the records that are sent to the coordinator. More would take longer to send twice than
+// the round trip that this saves.
+const maxDelegatedBytes = 64 << 10
+
 // abortTimeout limits the abort of a failed transaction. If the abort fails, the
 // coordinator aborts the transaction when it times out.
 const abortTimeout = 5 * time.Second
@@ -36,6 +40,7 @@ type Transaction struct {
 	ID, Owner string
 	Account   quota.Account
 	Offsets   *GroupOffsets // may be nil
+	NoWait    bool          // see transactions.Ending
 
 	w       *Writer
 	records []recordjson.Record
@@ -48,6 +53,10 @@ type Transaction struct {
 type transactionBatch struct {
 	*partitionBatch
 	batcher *Batcher
+}
+
+func (b transactionBatch) name() txn.Partition {
+	return txn.Partition{Topic: b.queue.topic, Partition: b.queue.partition}
 }
 
 // GroupOffsets is what a transaction commits for a consumer group.
@@ -66,13 +75,6 @@ type Finisher interface {
 // OffsetCommitter commits a group's offsets in a transaction.
 type OffsetCommitter interface {
 	CommitIn(ctx context.Context, who coordinator.Committer, in coordinator.InTransaction, offsets []coordinator.Committed) error
-}
-
-// Location is the position of a committed record. The coordinator stores a JSON list of them.
-type Location struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
 }
 
 // PlanTransaction validates records and builds their batches, but sends nothing. It calls
@@ -137,6 +139,7 @@ func (w *Writer) planTransaction(
 				"%s: a transaction can write to at most %d partitions", field, MaxTransactionPartitions), i)
 		default:
 			b.open(p)
+			p.builder.SetTransactional()
 			t.batches = append(t.batches, transactionBatch{p, b})
 		}
 		t.results = append(t.results, Result{op: p.op, delta: p.append(&rec), Cost: cost})
@@ -158,7 +161,7 @@ func atIndex(err error, i int) error {
 // Partitions lists all partitions that the transaction writes to, sorted.
 func (t *Transaction) Partitions() (list []txn.Partition) {
 	for _, p := range t.batches {
-		list = append(list, txn.Partition{Topic: p.queue.topic, Partition: p.queue.partition})
+		list = append(list, p.name())
 	}
 	if t.Offsets != nil {
 		list = append(list, txn.Partition{Topic: coordinator.Topic, Partition: t.Offsets.Partition})
@@ -167,26 +170,49 @@ func (t *Transaction) Partitions() (list []txn.Partition) {
 	return list
 }
 
+// Records returns the transaction for its coordinator to write, or nil if it is too large or has offsets.
+func (t *Transaction) Records() *transactions.Records {
+	size := 0
+	for _, p := range t.batches {
+		size += p.builder.Len()
+	}
+	if size > maxDelegatedBytes || t.Offsets != nil {
+		return nil
+	}
+	r := &transactions.Records{Locations: t.locations()}
+	for _, p := range slices.SortedFunc(slices.Values(t.batches), func(a, b transactionBatch) int { return a.name().Compare(b.name()) }) {
+		r.Batches = append(r.Batches, p.builder.Build(nil))
+	}
+	return r
+}
+
+// Charge charges the records to the quota of their account.
+func (t *Transaction) Charge() { t.Account.Charge(auth.ProducerByteRate, t.cost) }
+
 // Commit writes a transaction that the coordinator has begun, commits it, and returns the
-// JSON list of its Locations. After an error nothing is applied, unless the outcome is
+// JSON list of its locations. After an error nothing is applied, unless the outcome is
 // unknown: then a retry of the request reports it.
 func (t *Transaction) Commit(ctx context.Context, c Finisher, groups OffsetCommitter, b *transactions.Begun) (
 	locations []byte, visible bool, err error,
 ) {
-	t.Account.Charge(auth.ProducerByteRate, t.cost)
-	ending := transactions.Ending{ID: t.ID, Owner: t.Owner, Producer: b.Producer}
+	t.Charge()
+	ending := transactions.Ending{ID: t.ID, Owner: t.Owner, Producer: b.Producer, NoWait: t.NoWait}
 	if err := t.write(ctx, groups, b); err != nil {
 		t.refundUnwritten()
 		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
 		_, _ = c.Finish(detached, ending) // see abortTimeout
+		if b.InDoubt {
+			return nil, false, fmt.Errorf("%w: the coordinator did not respond, and a retry failed", server.ErrOutcomeUnknown)
+		}
 		return nil, false, explainAbort(err)
 	}
-	ending.Commit, ending.Answer = true, t.locations()
+	ending.Commit = true
+	ending.Answer, _ = json.Marshal(t.locations()) // strings and integers cannot fail
 	visible, err = c.Finish(ctx, ending)
 	switch {
 	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
-	case errors.Is(err, txn.ErrFenced): // the only proof that the commit was rejected
+	case errors.Is(err, txn.ErrFenced) && !b.InDoubt: // the only proof that the commit was rejected
 		err = explainAbort(err)
 	default:
 		err = fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, err)
@@ -210,7 +236,6 @@ func (t *Transaction) write(ctx context.Context, groups OffsetCommitter, b *tran
 	a := partition.BatchAppend{Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: &in}
 	for _, p := range t.batches {
 		p.builder.SetProducer(b.Producer.ID, b.Producer.Epoch, 0)
-		p.builder.SetTransactional()
 		p.op.idempotent = true
 		p.batcher.sendBatch(p.partitionBatch, a)
 	}
@@ -266,11 +291,11 @@ func explainAbort(err error) error {
 	return err
 }
 
-func (t *Transaction) locations() []byte {
-	list := make([]Location, len(t.results))
+// locations has offsets relative to each batch until the batches are written.
+func (t *Transaction) locations() []transactions.Location {
+	list := make([]transactions.Location, len(t.results))
 	for i, r := range t.results {
-		list[i] = Location{t.records[i].Topic, r.op.partition, r.op.appended.Offset + int64(r.delta)}
+		list[i] = transactions.Location{Topic: t.records[i].Topic, Partition: r.op.partition, Offset: r.op.appended.Offset + int64(r.delta)}
 	}
-	b, _ := json.Marshal(list) // strings and integers cannot fail
-	return b
+	return list
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -33,6 +34,24 @@ func TestFailedCommitHasAnUnknownOutcomeUnlessItWasAborted(t *testing.T) {
 		_, _, err := new(Transaction).Commit(t.Context(), failingFinisher{tt.err}, nil, &transactions.Begun{})
 		if problem.OutcomeOf(err) != tt.want {
 			t.Errorf("%v: outcome %s, want %s", tt.err, problem.OutcomeOf(err), tt.want)
+		}
+	}
+}
+
+type failingCommitter struct{}
+
+func (failingCommitter) CommitIn(context.Context, coordinator.Committer, coordinator.InTransaction, []coordinator.Committed) error {
+	return partition.ErrStaleEpoch
+}
+
+// A coordinator that got the records and did not respond may commit them at any time.
+func TestFailureAfterAnUnansweredBeginHasAnUnknownOutcome(t *testing.T) {
+	for inDoubt, want := range map[bool]problem.Outcome{false: problem.NotApplied, true: problem.Unknown} {
+		for step, x := range map[string]*Transaction{"commit": {}, "write": {Offsets: &GroupOffsets{}}} {
+			_, _, err := x.Commit(t.Context(), failingFinisher{txn.ErrFenced}, failingCommitter{}, &transactions.Begun{InDoubt: inDoubt})
+			if got := problem.OutcomeOf(err); got != want {
+				t.Errorf("failed %s, in doubt %t: outcome %s, want %s", step, inDoubt, got, want)
+			}
 		}
 	}
 }

@@ -239,6 +239,9 @@ func httpTransactions(w *worker) {
 			body["commit"] = object{"group": w.name, "offsets": []object{{"topic": input, "partition": 0, "offset": w.committed}}}
 		}
 		req := &request{line: "POST /v1/transactions", header: []string{jsonType}, transaction: true}
+		if w.chance(0.3) {
+			req.line += "?wait_visible=false"
+		}
 		if w.chance(0.4) {
 			req.body = toJSON(body)
 			w.attempt(w.begin(effects...), req)

@@ -1,0 +1,183 @@
+package transactions_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// link carries the calls of another node to the world's coordinator. Its faults apply to one call each.
+type link struct {
+	w      *world
+	faults []linkFault
+	calls  int
+}
+
+type linkFault struct {
+	delivered bool
+	err       error
+}
+
+func (l *link) Transactions(ctx context.Context, request []byte) ([]byte, error) {
+	l.calls++
+	if l.calls > len(l.faults) {
+		return l.w.c.ServeTransactions(ctx, request)
+	}
+	fault := l.faults[l.calls-1]
+	if fault.delivered {
+		_, _ = l.w.c.ServeTransactions(ctx, request)
+	}
+	return nil, fault.err
+}
+
+// front returns the Front of a node that coordinates nothing and does not wait for a failover.
+func (l *link) front() *transactions.Front {
+	b := l.w.n.Broker
+	c := transactions.New(transactions.Options{
+		Topics: b, Logs: b.LedLogs(), Node: 2, Now: time.Now, Peer: func(server.NodeID) transactions.Peer { return l },
+	})
+	l.w.Cleanup(c.Close)
+	return transactions.NewFront(c, noFailover{})
+}
+
+// delegated is a request with a record for each partition.
+func delegated(id string) transactions.Request {
+	r := requestOf(id, id)
+	r.Records = &transactions.Records{}
+	for p := range int32(3) {
+		b := record.NewBuilder(record.CodecNone)
+		b.SetTransactional()
+		b.Append(time.Now().UnixMilli(), nil, []byte(id), nil)
+		r.Records.Batches = append(r.Records.Batches, b.Build(nil))
+		r.Records.Locations = append(r.Records.Locations, transactions.Location{Topic: "t", Partition: p})
+	}
+	return r
+}
+
+// failingAppender accepts the batch for partition 1, and then fails it without writing it.
+type failingAppender struct{ transactions.Appender }
+
+func (a failingAppender) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error) {
+	if p != 1 {
+		return a.Appender.BeginBatch(ctx, topic, p, r)
+	}
+	pending, resolve := replica.NewTimedRelayed(time.Now)
+	resolve(partition.Appended{}, partition.ErrNotEnoughReplicas)
+	return pending, nil
+}
+
+func TestCoordinatorWritesTheRecordsOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.appender = w.n.Broker
+	w.reopen()
+	lost := errors.Join(forward.ErrUnreachable, peer.ErrLost)
+	var ids []string
+	for i, tt := range []struct {
+		name   string
+		faults []linkFault
+	}{
+		{"one call", nil},
+		{"lost response", []linkFault{{true, lost}}},
+	} {
+		l := &link{w: w, faults: tt.faults}
+		f, ctx := l.front(), server.TrackWrites(w.ctx)
+		want := fmt.Sprintf(`[{"topic":"t","partition":0,"offset":%d},{"topic":"t","partition":1,"offset":%[1]d},`+
+			`{"topic":"t","partition":2,"offset":%[1]d}]`, 2*i)
+		b, err := f.Begin(ctx, delegated(tt.name))
+		if err != nil || !b.Committed || !b.Applied || !b.Visible || string(b.Answer) != want || !server.MayHaveWritten(ctx) {
+			t.Fatalf("%s: %+v, %v", tt.name, b, err)
+		}
+		if l.calls != 1+len(tt.faults) {
+			t.Errorf("%s: %d calls", tt.name, l.calls)
+		}
+		if b, err = f.Begin(w.ctx, delegated(tt.name)); err != nil || !b.Committed || b.Applied || string(b.Answer) != want {
+			t.Errorf("%s: the retry got %+v, %v", tt.name, b, err)
+		}
+		ids = append(ids, tt.name)
+		if got, open := w.committed(); open || !slices.Equal(got, slices.Sorted(slices.Values(everywhere(ids...)))) {
+			t.Errorf("%s: readers have %v, undecided %t", tt.name, got, open)
+		}
+	}
+}
+
+func TestNodeWritesTheRecordsThatItsCoordinatorDidNot(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	var ids []string
+	for name, appender := range map[string]transactions.Appender{"older release": nil, "failed write": failingAppender{w.n.Broker}} {
+		w.appender = appender
+		w.reopen()
+		f := (&link{w: w}).front()
+		b, err := f.Begin(w.ctx, delegated(name))
+		if err != nil || b.Committed || b.InDoubt {
+			t.Fatalf("%s: %+v, %v", name, b, err)
+		}
+		for p := range int32(3) {
+			if err := write(w.ctx, w.n, &partition.Transaction{ID: b.Name, Fresh: true, Number: &b.Number}, b.Producer, p, name); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if _, err := f.Finish(w.ctx, transactions.Ending{ID: name, Producer: b.Producer, Commit: true}); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		ids = append(ids, name)
+		w.reads(everywhere(ids...)...)
+	}
+}
+
+func TestRecordsWithoutAResponseHaveAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	down, lost := linkFault{err: forward.ErrUnreachable}, linkFault{err: errors.Join(forward.ErrUnreachable, peer.ErrLost)}
+	for name, tt := range map[string]struct {
+		faults           []linkFault
+		unknown, inDoubt bool
+	}{
+		"never sent":       {faults: []linkFault{down, down}},
+		"sent later":       {faults: []linkFault{down}},
+		"lost, then down":  {faults: []linkFault{lost, down}, unknown: true},
+		"lost, then begun": {faults: []linkFault{lost}, inDoubt: true},
+	} {
+		ctx := server.TrackWrites(w.ctx)
+		b, err := (&link{w: w, faults: tt.faults}).front().Begin(ctx, delegated(name))
+		if (err != nil) != (len(tt.faults) == 2) || errors.Is(err, server.ErrOutcomeUnknown) != tt.unknown || b.InDoubt != tt.inDoubt {
+			t.Errorf("%s: %+v, %v", name, b, err)
+		}
+		if got := server.MayHaveWritten(ctx); got != (tt.unknown || tt.inDoubt) {
+			t.Errorf("%s: may have written: %t", name, got)
+		}
+	}
+}
+
+func TestCommitThatDoesNotWaitForItsMarkers(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.appender = w.n.Broker
+	w.reopen()
+	w.marks.set(true)
+	l := &link{w: w}
+	f, r := l.front(), delegated("order")
+	r.NoWait = true
+	if b, err := f.Begin(w.ctx, r); err != nil || !b.Applied || b.Visible || l.calls != 1 {
+		t.Fatalf("%+v, %v after %d calls", b, err, l.calls)
+	}
+	b := w.begin(requestOf("empty", "body"))
+	visible, err := f.Finish(w.ctx, transactions.Ending{ID: "empty", Producer: b.Producer, Commit: true, NoWait: true})
+	if err != nil || visible || l.calls != 2 {
+		t.Fatalf("visible %t, %v after %d calls", visible, err, l.calls)
+	}
+	w.reopen()
+	w.reads(everywhere("order")...)
+}
