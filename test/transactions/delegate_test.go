@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
@@ -29,14 +31,14 @@ type linkFault struct {
 	err       error
 }
 
-func (l *link) Transactions(ctx context.Context, request []byte) ([]byte, error) {
+func (l *link) Transactions(_ context.Context, request []byte) ([]byte, error) {
 	l.calls++
 	if l.calls > len(l.faults) {
-		return l.w.c.ServeTransactions(ctx, request)
+		return l.w.c.ServeTransactions(l.w.ctx, request)
 	}
 	fault := l.faults[l.calls-1]
 	if fault.delivered {
-		_, _ = l.w.c.ServeTransactions(ctx, request)
+		_, _ = l.w.c.ServeTransactions(l.w.ctx, request)
 	}
 	return nil, fault.err
 }
@@ -109,6 +111,30 @@ func TestCoordinatorWritesTheRecordsOnce(t *testing.T) {
 		if got, open := w.committed(); open || !slices.Equal(got, slices.Sorted(slices.Values(everywhere(ids...)))) {
 			t.Errorf("%s: readers have %v, undecided %t", tt.name, got, open)
 		}
+	}
+}
+
+// tracedAppender notes the span of each append.
+type tracedAppender struct {
+	transactions.Appender
+	spans []trace.SpanID
+}
+
+func (a *tracedAppender) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error) {
+	a.spans = append(a.spans, trace.SpanContextFromContext(ctx).SpanID())
+	return a.Appender.BeginBatch(ctx, topic, p, r)
+}
+
+func TestCoordinatorWritesInTheTraceOfTheRequest(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	appender := &tracedAppender{Appender: w.n.Broker}
+	w.appender = appender
+	w.reopen()
+	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}})
+	_, err := (&link{w: w}).front().Begin(trace.ContextWithSpanContext(w.ctx, span), delegated("order"))
+	if want := slices.Repeat([]trace.SpanID{span.SpanID()}, 3); err != nil || !slices.Equal(appender.spans, want) {
+		t.Errorf("appends in the spans %v, want %v; error %v", appender.spans, want, err)
 	}
 }
 

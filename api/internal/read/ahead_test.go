@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -291,6 +292,41 @@ func TestStalledLeaderDelaysAReadOnlyOnce(t *testing.T) {
 		want := b.pages(b.engineOf(b), opts, 1)
 		if got := b.pages(b.engineOf(stalled), opts, 1); !slices.Equal(got, want) || stalled.waits != 1 {
 			t.Errorf("%d waits for the leader; same pages: %v", stalled.waits, slices.Equal(got, want))
+		}
+	})
+}
+
+// stalledOffsets is a cluster whose leaders report their offsets once.
+type stalledOffsets struct {
+	combiningBroker
+	listings int
+}
+
+func (b *stalledOffsets) ListOffsets(ctx context.Context, list []server.PartitionOffsets, confirm bool) {
+	b.listings++
+	if b.listings > 1 {
+		<-ctx.Done()
+		return
+	}
+	b.combiningBroker.ListOffsets(ctx, list, confirm)
+}
+
+func TestOffsetsAreNotRenewedAfterATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newDistantBroker(t, 2)
+		for p := range int32(2) {
+			b.log("a", p).write(record.CodecNone, 100, 100, 0)
+		}
+		opts := DefaultOptions()
+		opts.Scope, opts.Order, opts.MaxRecords, opts.MaxBytes = WholeTopic, OldestFirst, 19000, NoLimit
+		stalled := &stalledOffsets{combiningBroker: combiningBroker{b}}
+		want, e := b.pages(b.engineOf(b), opts, 1), b.engineOf(stalled)
+		e.Now = func() time.Time {
+			b.now = b.now.Add(replica.LeaderOffsetsTTL)
+			return b.now
+		}
+		if got := b.pages(e, opts, 1); !slices.Equal(got, want) || stalled.listings != 2 {
+			t.Errorf("%d listings of offsets; same pages: %v", stalled.listings, slices.Equal(got, want))
 		}
 	})
 }
