@@ -46,9 +46,9 @@ type transactionPartitionJSON struct {
 
 // transactionStatusJSON is schema TransactionStatus.
 type transactionStatusJSON struct {
-	State   string           `json:"state"`
-	Changed int64            `json:"changed"`
-	Owner   string           `json:"owner,omitempty"`
+	State   string                  `json:"state"`
+	Changed int64                   `json:"changed"`
+	Owner   string                  `json:"owner,omitempty"`
 	Records []transactions.Location `json:"records,omitzero"`
 }
 

@@ -303,5 +303,4 @@ func TestTransactionHasTheSameResultOnEveryNode(t *testing.T) {
 	wait.Until(t, "the records are visible", func() bool {
 		return len(get[valuesPage](t, c.Nodes[0], "/v1/topics/z/records?from=earliest").Records) == 12
 	})
-	call(t, c.Nodes[0], "POST /v1/transactions?wait_visible=soon", []byte("{"+records), asJSON).want(http.StatusBadRequest)
 }

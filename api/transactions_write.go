@@ -103,7 +103,7 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 		begin.Records = t.Records()
 	}
 	t.ID, t.Owner, t.Account, t.NoWait = begin.ID, begin.Owner, account, query.noWait
-	begin.Partitions = t.Partitions()
+	begin.Partitions, begin.TopicIDs = t.Partitions(), t.TopicIDs()
 	begun, err := s.beginTransaction(ctx, t, begin)
 	if begun.Applied || errors.Is(err, server.ErrOutcomeUnknown) {
 		t.Charge()

@@ -18,7 +18,8 @@ import (
 func (n *Node) openTransactions() {
 	metadata, _, _ := n.broker.Internals()
 	n.txns = transactions.New(transactions.Options{
-		Topics: n.broker, Logs: n.broker.LedLogs(), Marks: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, Appender: n.broker,
+		Topics: n.broker, Logs: n.broker.LedLogs(), Marks: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
+		Appender: n.broker, Tracer: n.tracing.Tracer(),
 		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone, Absent: metadata.PartitionAbsent,

@@ -28,13 +28,19 @@ func StartForward(ctx context.Context, tracer trace.Tracer, topic string, p int3
 // end ends it; where it is not called, because nothing was found, there is no
 // span. With no tracer, or where the request is not sampled, none is made.
 func StartServed(ctx context.Context, tracer trace.Tracer, method, topic string, p int32) (end func(error)) {
+	_, end = StartServedParent(ctx, tracer, method, topic, p)
+	return end
+}
+
+// StartServedParent is StartServed for a span that has children.
+func StartServedParent(ctx context.Context, tracer trace.Tracer, method, topic string, p int32) (out context.Context, end func(error)) {
 	if sc := trace.SpanContextFromContext(ctx); tracer == nil || !sc.IsRemote() || !sc.IsSampled() {
-		return func(error) {}
+		return ctx, func(error) {}
 	}
-	_, span := tracer.Start(ctx, method, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(
+	ctx, span := tracer.Start(ctx, method, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(
 		attrRPCSystem.String(ServiceName), attrRPCMethod.String(method), attrSystem.String(ServiceName),
 		attrDestination.String(topic), attrPartition.Int(int(p))))
-	return ending(span)
+	return ctx, ending(span)
 }
 
 // ending is how a span ends, with an error or without.

@@ -46,6 +46,8 @@ const (
 	ServedKey   = "peer/key"
 	ServedTrim  = "peer/trim"
 	ServedFence = "peer/fence"
+	// ServedTransaction is the span of a coordinator that writes the records of an HTTP transaction.
+	ServedTransaction = "peer/transaction"
 )
 
 const (

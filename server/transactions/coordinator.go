@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -66,6 +68,7 @@ type Options struct {
 	Now    func() time.Time
 	// Appender writes Request.Records. If it is nil, the node that received the request does.
 	Appender Appender
+	Tracer   trace.Tracer // optional
 	// Monotonic is the time since some moment; it never jumps, as Now may. Nil:
 	// by Now.
 	Monotonic func() time.Duration

@@ -15,6 +15,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -56,6 +58,9 @@ func (f *Front) Coordinates(id string) bool {
 // delegate sends a request with its records to a coordinator, once. If inDoubt is true, that node may have committed
 // the request, or may still do so.
 func (f *Front) delegate(ctx context.Context, node server.NodeID, r Request) (res reply, inDoubt bool, err error) {
+	// A client that disconnects must not end the call, or nobody would abort the records that the coordinator has written.
+	ctx, end := telemetry.StartForward(context.WithoutCancel(ctx), f.c.o.Tracer, Topic, f.c.shardNumber(r.ID))
+	defer func() { end(err) }()
 	records := *r.Records
 	records.Trace = propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, records.Trace)
@@ -71,12 +76,15 @@ func (f *Front) delegate(ctx context.Context, node server.NodeID, r Request) (re
 	return res, inDoubt, err
 }
 
-// run writes the records of a request that has begun, and commits it. It leaves b unchanged if a write fails.
-// After an error, the commit may still take effect.
+// run writes the records of a request that has begun, and commits it. It leaves b unchanged if a write fails,
+// or if the request was aborted meanwhile. After an error, the commit may still take effect.
 func (c *Coordinator) run(ctx context.Context, r *Request, b *Begun) (err error) {
 	if r.Records == nil || c.o.Appender == nil || b.Committed {
 		return nil
 	}
+	ctx = propagation.TraceContext{}.Extract(ctx, r.Records.Trace)
+	ctx, end := telemetry.StartServedParent(ctx, c.o.Tracer, telemetry.ServedTransaction, Topic, c.shardNumber(r.ID))
+	defer func() { end(err) }()
 	answer, err := c.writeRecords(ctx, r, b)
 	if err != nil {
 		c.o.Logger.Debug("the records of a transaction are left to the node that received it", "error", err)
@@ -87,8 +95,17 @@ func (c *Coordinator) run(ctx context.Context, r *Request, b *Begun) (err error)
 		wait = 0
 	}
 	visible, err := c.finish(ctx, &Ending{ID: r.ID, Owner: r.Owner, Producer: b.Producer, Commit: true, Answer: answer}, wait)
+	if errors.Is(err, txn.ErrFenced) { // after an error, the node would begin it again
+		return nil
+	}
 	*b = Begun{Committed: true, Applied: true, Visible: visible, Answer: answer, Producer: b.Producer}
 	return err
+}
+
+// shardNumber is the partition of Topic for an id whose coordinator has been found.
+func (c *Coordinator) shardNumber(id string) int32 {
+	p, _ := c.router.Topic.Partition(id)
+	return p
 }
 
 // writeRecords returns the answer to a request when all of its batches are committed in their partitions.
@@ -96,7 +113,7 @@ func (c *Coordinator) writeRecords(ctx context.Context, r *Request, b *Begun) (a
 	if len(r.Records.Batches) != len(r.Partitions) {
 		return nil, fmt.Errorf("%d batches for %d partitions", len(r.Records.Batches), len(r.Partitions))
 	}
-	ctx, cancel := context.WithTimeout(propagation.TraceContext{}.Extract(ctx, r.Records.Trace), delegatedWait)
+	ctx, cancel := context.WithTimeout(ctx, delegatedWait)
 	defer cancel()
 	in := partition.Transaction{ID: b.Name, Number: &b.Number, Fresh: true}
 	pending := make([]*replica.Pending, len(r.Partitions))

@@ -50,6 +50,8 @@ type Request struct {
 	// Distinct asserts that this is not a retry of a request with the same id that has
 	// neither an owner nor a fingerprint.
 	Distinct bool `json:",omitempty"`
+	// TopicIDs are those of the records' topics. The coordinator finds partitions by name, so it must have the same.
+	TopicIDs map[string]server.TopicID `json:",omitempty"`
 	// Records, if set, lets a coordinator on another node write and commit the request. The request must have an
 	// id: one without is soon forgotten, so a delayed message could apply it again.
 	Records *Records `json:",omitempty"`
@@ -141,7 +143,7 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 	if len(r.Partitions) == 0 {
 		return Begun{}, fmt.Errorf("%w: request %q writes nothing", txn.ErrInvalidState, r.ID)
 	}
-	if err := c.joinable(r.Partitions); err != nil {
+	if err := cmp.Or(c.joinable(r.Partitions), c.checkTopicIDs(r.TopicIDs)); err != nil {
 		return Begun{}, err
 	}
 	s, err := c.shardOf(ctx, r.ID)
@@ -178,6 +180,16 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 			return Begun{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrInProgress, r.ID))
 		}
 	}
+}
+
+// checkTopicIDs keeps records and markers from going to different topics of the same name.
+func (c *Coordinator) checkTopicIDs(ids map[string]server.TopicID) error {
+	for name, id := range ids {
+		if t, err := c.o.Topics.Topic(name); err != nil || t.ID != id {
+			return fmt.Errorf("%w: topic %q was deleted and created again, and not all nodes know that yet", ErrUnavailable, name)
+		}
+	}
+	return nil
 }
 
 // begin looks for the request, and begins it if there is none.

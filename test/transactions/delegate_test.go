@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -31,14 +32,15 @@ type linkFault struct {
 	err       error
 }
 
-func (l *link) Transactions(_ context.Context, request []byte) ([]byte, error) {
+func (l *link) Transactions(ctx context.Context, request []byte) ([]byte, error) {
+	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // a connection passes on a cancellation, but no trace
 	l.calls++
 	if l.calls > len(l.faults) {
-		return l.w.c.ServeTransactions(l.w.ctx, request)
+		return l.w.c.ServeTransactions(ctx, request)
 	}
 	fault := l.faults[l.calls-1]
 	if fault.delivered {
-		_, _ = l.w.c.ServeTransactions(l.w.ctx, request)
+		_, _ = l.w.c.ServeTransactions(ctx, request)
 	}
 	return nil, fault.err
 }
@@ -161,6 +163,66 @@ func TestNodeWritesTheRecordsThatItsCoordinatorDidNot(t *testing.T) {
 		ids = append(ids, name)
 		w.reads(everywhere(ids...)...)
 	}
+}
+
+// hookedAppender calls a function after the last batch of a request has begun.
+type hookedAppender struct {
+	transactions.Appender
+	after func()
+}
+
+func (a *hookedAppender) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error) {
+	pending, err := a.Appender.BeginBatch(ctx, topic, p, r)
+	if p == 2 {
+		a.after()
+	}
+	return pending, err
+}
+
+func TestAbortWhileTheCoordinatorWritesIsFinal(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.appender = &hookedAppender{w.n.Broker, func() {
+		if err := w.f.Abort(w.ctx, "order"); err != nil {
+			t.Error(err)
+		}
+	}}
+	w.reopen()
+	f := (&link{w: w}).front()
+	b, err := f.Begin(w.ctx, delegated("order"))
+	if err != nil || b.Committed || b.InDoubt {
+		t.Fatalf("%+v, %v", b, err)
+	}
+	_, err = f.Finish(w.ctx, transactions.Ending{ID: "order", Producer: b.Producer, Commit: true})
+	w.refused(err, txn.ErrFenced)
+	w.reads()
+}
+
+func TestClientThatDisconnectsLeavesNoRecordsUndecided(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	ctx, disconnect := context.WithCancel(w.ctx)
+	defer disconnect()
+	w.appender = &hookedAppender{w.n.Broker, disconnect}
+	w.reopen()
+	if b, err := (&link{w: w}).front().Begin(ctx, delegated("order")); err != nil || !b.Applied {
+		t.Fatalf("%+v, %v", b, err)
+	}
+	w.reads(everywhere("order")...)
+}
+
+func TestCoordinatorWithAnotherTopicOfTheNameBeginsNothing(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.appender = w.n.Broker
+	w.reopen()
+	r := delegated("order")
+	r.TopicIDs = map[string]server.TopicID{"t": {1}}
+	ctx := server.TrackWrites(w.ctx)
+	if _, err := (&link{w: w}).front().Begin(ctx, r); !errors.Is(err, transactions.ErrUnavailable) || server.MayHaveWritten(ctx) {
+		t.Errorf("%v; may have written: %t", err, server.MayHaveWritten(ctx))
+	}
+	w.reads()
 }
 
 func TestRecordsWithoutAResponseHaveAnUnknownOutcome(t *testing.T) {

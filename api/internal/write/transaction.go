@@ -170,6 +170,15 @@ func (t *Transaction) Partitions() (list []txn.Partition) {
 	return list
 }
 
+// TopicIDs returns the ids of the topics of the records.
+func (t *Transaction) TopicIDs() map[string]server.TopicID {
+	ids := map[string]server.TopicID{}
+	for _, p := range t.batches {
+		ids[p.queue.topic] = p.batcher.req.Topic.ID
+	}
+	return ids
+}
+
 // Records returns the transaction for its coordinator to write, or nil if it is too large or has offsets.
 func (t *Transaction) Records() *transactions.Records {
 	size := 0
