@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -97,31 +98,45 @@ type file struct {
 	nextLSN    uint64 // after the last frame; of the newest file: not kept up
 }
 
-// zero writes zeroBytes at a time and syncs every zeroSyncBytes, because a commit cycle waits for all that is
-// ahead of it on the disk.
+// zero writes zeroBytes at a time. Without a Pace it syncs every zeroSyncBytes, because a commit cycle waits for
+// all that is ahead of it on the disk.
 const (
 	zeroBytes     = 256 << 10
 	zeroSyncBytes = 1 << 20
 )
 
+// A Pace decides when the next part of a new file is filled with zeros, and its size. It calls fill once and returns
+// its error.
+type Pace func(fill func(bytes int64) error) error
+
+func unpaced(fill func(bytes int64) error) error { return fill(zeroSyncBytes) }
+
 // zero fills the file with zeros, durably, so that its blocks exist.
-func (f *file) zero(noSync bool, stop func() bool) error {
+func (f *file) zero(ctx context.Context, noSync bool, pace Pace) error {
 	if err := f.f.Preallocate(f.bytes); err != nil {
 		return err
 	}
 	vfs.BypassCache(f.f)
 	chunk := vfs.AlignedBuffer(int(min(f.bytes, zeroBytes)))
-	for at := int64(0); at < f.bytes; at += int64(len(chunk)) {
-		if stop() {
-			return errStopped
+	var at int64
+	fill := func(bytes int64) error {
+		for end := min(at+max(bytes&^(PageBytes-1), PageBytes), f.bytes); at < end; {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			n, err := f.f.WriteAt(chunk[:min(int64(len(chunk)), end-at)], at)
+			if err != nil {
+				return err
+			}
+			at += int64(n)
 		}
-		if _, err := f.f.WriteAt(chunk[:min(int64(len(chunk)), f.bytes-at)], at); err != nil {
-			return err
+		if noSync {
+			return nil
 		}
-		if end := at + int64(len(chunk)); noSync || end%zeroSyncBytes != 0 && end < f.bytes {
-			continue
-		}
-		if err := vfs.SyncFailed(f.name, f.f.Sync()); err != nil {
+		return vfs.SyncFailed(f.name, f.f.Sync())
+	}
+	for at < f.bytes {
+		if err := pace(fill); err != nil {
 			return err
 		}
 	}

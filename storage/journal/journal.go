@@ -53,8 +53,6 @@ func (o *Options) setDefaults() {
 // With fewer, each checkpoint would remove a file that Prepare then has to write again.
 const maxSpares = 4
 
-var errStopped = errors.New("stopped")
-
 // Journal is an open journal.
 type Journal struct {
 	opts Options
@@ -149,7 +147,10 @@ func (j *Journal) discard(f *file) {
 
 // Prepare makes a spare if there is none, so that Write doesn't have to. It
 // writes FileBytes; it gives up when ctx ends.
-func (j *Journal) Prepare(ctx context.Context) error {
+func (j *Journal) Prepare(ctx context.Context) error { return j.PrepareInSteps(ctx, unpaced) }
+
+// PrepareInSteps is Prepare at the caller's pace.
+func (j *Journal) PrepareInSteps(ctx context.Context, pace Pace) error {
 	j.mu.Lock()
 	if j.hasSpare() || j.pending {
 		j.mu.Unlock()
@@ -158,26 +159,23 @@ func (j *Journal) Prepare(ctx context.Context) error {
 	j.pending = true
 	j.mu.Unlock()
 
-	f, err := j.create(j.opts.FileBytes, func() bool { return ctx.Err() != nil })
+	f, err := j.create(j.opts.FileBytes, func(f *file) error { return f.zero(ctx, j.opts.NoSync, pace) })
 	j.mu.Lock()
 	j.pending = false
 	if err == nil {
 		j.spares = append(j.spares, f)
 	}
 	j.mu.Unlock()
-	if errors.Is(err, errStopped) {
-		err = context.Cause(ctx)
-	}
 	if err != nil {
 		return fmt.Errorf("prepare a journal file: %w", err)
 	}
 	return nil
 }
 
-// create makes a new file with a durable name. With stop it is written full of
+// create makes a new file with a durable name. With zero it is written full of
 // zeros; without, its space is only reserved, which is done at once but makes
 // the syncs of its first life slow.
-func (j *Journal) create(bytes int64, stop func() bool) (*file, error) {
+func (j *Journal) create(bytes int64, zero func(*file) error) (*file, error) {
 	j.mu.Lock()
 	name := path.Join(j.opts.Dir, fileName(j.names))
 	j.names++
@@ -187,8 +185,8 @@ func (j *Journal) create(bytes int64, stop func() bool) (*file, error) {
 		return nil, err
 	}
 	f := &file{name: name, f: h, bytes: bytes}
-	if stop != nil {
-		err = f.zero(j.opts.NoSync, stop)
+	if zero != nil {
+		err = zero(f)
 	} else if err = h.Preallocate(bytes); err == nil {
 		err = h.Truncate(bytes)
 	}

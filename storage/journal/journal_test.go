@@ -589,13 +589,13 @@ func TestZerosAreSyncedInPieces(t *testing.T) {
 	}
 	u := &unsynced{File: inner}
 	f := file{f: u, bytes: 3<<20 + PageBytes}
-	if err := f.zero(false, func() bool { return false }); err != nil {
+	if err := f.zero(t.Context(), false, unpaced); err != nil {
 		t.Fatal(err)
 	}
 	if size, err := u.Size(); err != nil || size != f.bytes || u.now > 0 || u.most > 1<<20 {
 		t.Errorf("%d bytes, %d not synced, %d at once: %v", size, u.now, u.most, err)
 	}
-	if err := f.zero(true, func() bool { return false }); err != nil || int64(u.now) != f.bytes {
+	if err := f.zero(t.Context(), true, unpaced); err != nil || int64(u.now) != f.bytes {
 		t.Errorf("with NoSync, %d bytes are not synced: %v", u.now, err)
 	}
 }

@@ -74,7 +74,7 @@ func (j *Journal) recover(ctx context.Context, start Start, fn func(*Frame) erro
 		j.spares = j.spares[1:]
 	}
 	if len(j.spares) == 0 {
-		f, err := j.create(j.opts.FirstBytes, func() bool { return ctx.Err() != nil })
+		f, err := j.create(j.opts.FirstBytes, func(f *file) error { return f.zero(ctx, j.opts.NoSync, unpaced) })
 		switch {
 		case vfs.IsFull(err): // what there is can be read
 			j.opts.Logger.Error("no space for a journal file: nothing can be appended", "dir", j.opts.Dir, "error", err)
