@@ -228,7 +228,6 @@ func (s *Store) run(c *Cycle) error {
 	}
 	c.End = s.opts.Now()
 	s.measureDisk(c)
-	s.committedBytes.Add(c.Bytes)
 	s.liveSync.observe(s.opts.Monotonic(), c.End.Sub(c.Start), s.parts)
 	return s.failure() // acknowledge nothing if another goroutine's sync has failed
 }
@@ -370,6 +369,7 @@ func (s *Store) account() {
 		written = (written + journal.PageBytes - 1) &^ (journal.PageBytes - 1)
 	}
 	s.replayBytes.Add(written)
+	s.committedBytes.Add(written)
 	s.sinceSpaceCheck += written
 	clear(s.frames)
 	clear(s.parts)

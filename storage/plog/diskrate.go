@@ -16,13 +16,17 @@ const (
 // directBytes is Options.DirectBytes, or less on a disk with little bandwidth.
 func (s *Store) directBytes() int64 { return cmp.Or(s.measuredDirect.Load(), s.opts.DirectBytes) }
 
-// writeBehindBytes limits Options.WriteBehindBytes to a few direct writes. Such a write also syncs the log's earlier
-// journaled bytes, and its commit cycle must not wait long for those.
+// writeBehindBytes limits Options.WriteBehindBytes to a few direct writes, or to one on a disk with little bandwidth.
+// Such a write also syncs the log's earlier journaled bytes, and its commit cycle must not wait long for those.
 func (s *Store) writeBehindBytes() int64 {
 	if !s.opts.directDefault {
 		return s.opts.WriteBehindBytes
 	}
-	return min(s.opts.WriteBehindBytes, 4*s.directBytes())
+	limit := s.directBytes()
+	if limit == s.opts.DirectBytes {
+		limit *= 4
+	}
+	return min(s.opts.WriteBehindBytes, limit)
 }
 
 // measureDisk adjusts directBytes to a commit cycle that has just been synced.

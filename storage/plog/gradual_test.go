@@ -1,12 +1,14 @@
 package plog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -17,6 +19,7 @@ import (
 type gradualDisk struct {
 	*vfs.Mem
 	free    atomic.Int64
+	zeros   atomic.Int64  // the bytes that have filled new journal files
 	perByte time.Duration // of writeback
 
 	mu                       sync.Mutex
@@ -26,10 +29,25 @@ type gradualDisk struct {
 	writeBackErr             error
 }
 
+// firstJournalBytes is the default of journal.Options.FirstBytes.
+const firstJournalBytes = 4 << 20
+
 type gradualFile struct {
 	vfs.File
 	disk *gradualDisk
 	name string
+}
+
+type zeroedFile struct {
+	vfs.File
+	disk *gradualDisk
+}
+
+func (f zeroedFile) WriteAt(b []byte, at int64) (int, error) {
+	if bytes.Count(b, []byte{0}) == len(b) {
+		defer f.disk.zeros.Add(int64(len(b)))
+	}
+	return f.File.WriteAt(b, at)
 }
 
 func newGradualDisk() *gradualDisk {
@@ -48,6 +66,9 @@ func (d *gradualDisk) Free(string) (free, total int64, err error) { return d.fre
 
 func (d *gradualDisk) Create(name string) (vfs.File, error) {
 	f, err := d.Mem.Create(name)
+	if err == nil && strings.HasPrefix(name, "data/journal/") {
+		return zeroedFile{f, d}, nil
+	}
 	if err != nil || !strings.HasPrefix(name, "data/logs/") {
 		return f, err
 	}
@@ -120,6 +141,10 @@ func (d *gradualDisk) options(t *testing.T) Options {
 
 // fillLog appends 3 MB in one commit cycle. Every second record has the same key.
 func fillLog(t *testing.T, s *Store, cfg Config) *Log {
+	// Zeros take no time on this disk, so they would enlarge the steps.
+	wait.Until(t, "the spare journal file is filled", func() bool {
+		return s.opts.FS.(*gradualDisk).zeros.Load() >= firstJournalBytes+s.opts.JournalFileBytes
+	})
 	l := createLog(t, s, testID(1), cfg)
 	f := newFeeder(l)
 	s.opts.Staging.Lock()
@@ -166,6 +191,97 @@ func TestWritebackStepsGrowOnAFastDisk(t *testing.T) {
 		if took := time.Duration(d.largestWrite) * d.perByte; err != nil || took < writebackTime/2 || took > writebackTime {
 			t.Errorf("the longest step took %v: %v", took, err)
 		}
+	})
+}
+
+// pacedStore is a store of which only the pacing works. Each step takes 3 ms, which keeps its size.
+func pacedStore(t *testing.T, pause func()) *Store {
+	s := &Store{running: t.Context(), writebackTurn: make(chan struct{}, 1)}
+	var now atomic.Int64
+	s.opts.Monotonic = func() time.Duration { return time.Duration(now.Add(int64(3 * time.Millisecond))) }
+	s.opts.sleep = func(context.Context, time.Duration) { pause() }
+	return s
+}
+
+func TestStepsFollowTheLiveWritesGradually(t *testing.T) {
+	const steps, direct = 1000, 64 << 10
+	for name, c := range map[string]struct {
+		cycle, every int64 // a commit cycle of these bytes precedes every nth step
+		largest      int64
+		behind       bool
+	}{
+		"occasional batches": {cycle: 100 << 10, every: 20, largest: direct / 4},
+		"heavy load":         {cycle: 1 << 20, every: 1, largest: 2 << 20, behind: true},
+	} {
+		pauses := 0
+		s := pacedStore(t, func() { pauses++ })
+		s.measuredDirect.Store(direct)
+		p := s.newPacer()
+		var sent, largest int64
+		for i := range int64(steps) {
+			if i%c.every == 0 {
+				s.committedBytes.Add(c.cycle)
+			}
+			_ = p.step(func(room int64) (bool, error) {
+				sent, largest = sent+room, max(largest, room)
+				return true, nil
+			})
+		}
+		if live := s.committedBytes.Load(); largest > c.largest || sent < 2*(live-catchUpSteps*c.cycle) || (pauses == 0) != c.behind {
+			t.Errorf("%s: %d bytes for %d live ones, up to %d at once, with %d pauses", name, sent, live, largest, pauses)
+		}
+	}
+}
+
+func TestBackgroundWorkTakesTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		resume := make(chan struct{})
+		s := pacedStore(t, func() { <-resume })
+		var steps atomic.Int64
+		for range 3 {
+			go func() {
+				p := s.newPacer()
+				_ = p.step(func(int64) (bool, error) { steps.Add(1); return true, nil })
+			}()
+		}
+		for pauses := range int64(3) {
+			if synctest.Wait(); steps.Load() != pauses+1 {
+				t.Errorf("%d steps after %d pauses", steps.Load(), pauses)
+			}
+			resume <- struct{}{}
+		}
+	})
+}
+
+func TestSpareJournalFileIsPacedByLiveWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, resume := newGradualDisk(), make(chan struct{})
+		o := d.options(t)
+		o.sleep = func(ctx context.Context, _ time.Duration) {
+			select {
+			case <-resume:
+			case <-ctx.Done():
+			}
+		}
+		expectZeros := func(when string, want int64) {
+			synctest.Wait()
+			if got := d.zeros.Swap(0); got != want {
+				t.Errorf("%s: %d zeros, want %d", when, got, want)
+			}
+		}
+		s := openStore(t, o)
+		expectZeros("without live writes", firstJournalBytes+o.JournalFileBytes)
+		f := newFeeder(createLog(t, s, testID(1), Config{}))
+		for i := range int64(5) { // the last one begins the second file
+			f.add(rec(1, "", value(0, 1e6)))
+			f.wait(t, i+1)
+		}
+		expectZeros("until the first pause", minWritebackStep)
+		if err := s.requestCheckpoint(t.Context(), request{}); err != nil { // the background writer is not occupied
+			t.Error(err)
+		}
+		close(resume)
+		expectZeros("after the pauses", o.JournalFileBytes-minWritebackStep)
 	})
 }
 
@@ -287,7 +403,7 @@ func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
 		f.add(rec(1, "", value(0, 70_000)))
 		f.wait(t, i+1)
 	}
-	if direct, behind := s.directBytes(), s.writeBehindBytes(); direct > 70_000 || behind > 4*direct {
+	if direct, behind := s.directBytes(), s.writeBehindBytes(); direct > 70_000 || behind > direct {
 		t.Errorf("direct writes from %d bytes, and write-behind from %d", direct, behind)
 	}
 	next := int64(30)

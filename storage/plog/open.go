@@ -21,6 +21,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		opts: opts, logs: map[ID]*Log{}, replaced: map[*Log]struct{}{},
 		wakeup: make(chan struct{}, 1), writerWake: make(chan struct{}, 1), stopping: make(chan struct{}),
 		prepareSlots:   make(chan struct{}, directSyncs),
+		writebackTurn:  make(chan struct{}, 1),
 		clock:          clock{wall: opts.Now, monotonic: opts.Monotonic},
 		journalStalled: make(chan struct{}),
 		deletions:      deletions{wake: make(chan struct{}, 1)},

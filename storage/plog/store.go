@@ -33,8 +33,7 @@ type Store struct {
 	tailCost       atomic.Int64  // bytes of memory used by all logs' caches of recent batches
 	replayBytes    atomic.Int64  // bytes that recovery would have to read
 	measuredDirect atomic.Int64  // see directBytes
-	writebackStep  atomic.Int64  // see writeInSteps; 0 before its first step
-	committedBytes atomic.Int64  // of all commit cycles so far
+	committedBytes atomic.Int64  // that all commit cycles have written so far
 	clock          clock
 	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
 	omitLate       atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes
@@ -100,6 +99,9 @@ type Store struct {
 	lastSpaceCheck time.Duration
 	spaceChanged   chan struct{} // closed to wake Reserve calls; nil if none is waiting
 	journalStalled chan struct{} // in the closed state while a commit cycle waits for disk space
+
+	writebackTurn chan struct{} // capacity 1; full during a step of background work and its pause; see pacer
+	writebackStep int64         // guarded by writebackTurn; 0 before the first step
 
 	maint     maintenance
 	deletions deletions

@@ -1,7 +1,9 @@
 package plog
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/segment"
@@ -9,19 +11,23 @@ import (
 )
 
 // A sync of many megabytes keeps the disk busy for long, and commit cycles wait behind it. So while there are live
-// writes, background work sends its bytes to the disk in small steps before it syncs them, and pauses in between.
+// writes, all background work takes turns to send its bytes to the disk in small steps, and pauses in between.
 
 const (
-	// A step grows from minWritebackStep to maxWritebackStep while it takes less than half of writebackTime.
+	// A step grows from Store.leastStep to maxWritebackStep while it takes less than half of writebackTime.
 	minWritebackStep = 128 << 10
 	maxWritebackStep = 4 << 20
 	writebackTime    = 4 * time.Millisecond
+	// unpacedStep is the step of a new journal file without live writes. It limits the wait of the first one.
+	unpacedStep = 1 << 20
 	// writebackFileCost is the least that a file counts for, because the disk also limits operations per second.
 	writebackFileCost = 16 << 10
 	// maxWritebackFiles limits the files that one step opens.
 	maxWritebackFiles = 64
 	// maxWritebackPause limits the pause after a step, which otherwise is as long as the step took.
 	maxWritebackPause = 10 * time.Millisecond
+	// catchUpSteps is the number of steps over which background work spreads what it owes; see pacer.
+	catchUpSteps = 16
 )
 
 // pacesWriteback reports whether there are live writes that a large sync would delay.
@@ -29,18 +35,51 @@ func (s *Store) pacesWriteback() bool {
 	return s.gradual != nil && !s.opts.NoSync && s.running != nil && s.liveSyncTime() > 0
 }
 
+// leastStep is minWritebackStep, or less on a disk with little bandwidth.
+func (s *Store) leastStep() int64 { return cmp.Or(s.measuredDirect.Load()/4, minWritebackStep) }
+
+// pacer paces one piece of background work. The work owes two bytes for each byte of the commit cycles, so that no
+// load outruns it. It pays gradually, or each large commit cycle would be followed by a step of twice its size.
+type pacer struct {
+	s         *Store
+	committed int64 // Store.committedBytes at the last step
+	owed      int64
+}
+
+func (s *Store) newPacer() pacer { return pacer{s: s, committed: s.committedBytes.Load()} }
+
+// step waits for its turn, and calls write with the bytes that it may send to the disk. write reports whether it
+// has used them all.
+func (p *pacer) step(write func(room int64) (full bool, err error)) error {
+	s := p.s
+	s.writebackTurn <- struct{}{}
+	defer func() { <-s.writebackTurn }()
+	live := s.committedBytes.Load() - p.committed
+	p.committed, p.owed = p.committed+live, p.owed+2*live
+	size := max(s.writebackStep, s.leastStep())
+	room := max(size, p.owed/catchUpSteps)
+	p.owed = max(p.owed-room, 0)
+	began := s.opts.Monotonic()
+	full, err := write(room)
+	if err != nil || room > size { // work that is behind does not pause
+		return err
+	}
+	took := s.opts.Monotonic() - began
+	if took > writebackTime {
+		s.writebackStep = size / 2
+	} else if took < writebackTime/2 && full {
+		s.writebackStep = min(size+size/4, maxWritebackStep)
+	}
+	s.opts.sleep(s.running, min(took, maxWritebackPause))
+	return nil
+}
+
 // writeInSteps sends ranges to the disk until stop reports true, and returns how many it has completed. It advances
 // the ranges past what it has sent.
 func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, err error) {
 	var step []vfs.Range
-	committed := s.committedBytes.Load()
-	for done < len(ranges) && s.running.Err() == nil && !stop() {
-		// A step grows with the live writes since the last one, so that no load outruns the background work.
-		live := s.committedBytes.Load() - committed
-		committed += live
+	write := func(room int64) (bool, error) {
 		step = step[:0]
-		size := max(s.writebackStep.Load(), minWritebackStep)
-		room := max(size, 2*live)
 		for room > 0 && done < len(ranges) && len(step) < maxWritebackFiles {
 			r := &ranges[done]
 			n := min(r.Bytes, room)
@@ -50,26 +89,32 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 				done++
 			}
 		}
-		began := s.opts.Monotonic()
-		if err := s.failOnSyncError(s.gradual.WriteBack(step)); err != nil {
-			return done, err
-		}
-		took := s.opts.Monotonic() - began
-		if took > writebackTime && 2*live <= size {
-			s.writebackStep.Store(size / 2)
-		} else if took < writebackTime/2 && room <= 0 {
-			s.writebackStep.Store(min(size+size/4, maxWritebackStep))
-		}
-		if 2*live <= size && done < len(ranges) {
-			s.opts.sleep(s.running, min(took, maxWritebackPause))
-		}
+		return room <= 0, s.failOnSyncError(s.gradual.WriteBack(step))
 	}
-	return done, nil
+	for p := s.newPacer(); err == nil && done < len(ranges) && s.running.Err() == nil && !stop(); {
+		err = p.step(write)
+	}
+	return done, err
+}
+
+// prepareSpare fills a new journal file with zeros. That takes long at the pace of live writes, so it runs beside
+// the background writer.
+func (s *Store) prepareSpare(ctx context.Context) {
+	p := s.newPacer()
+	err := s.journal.PrepareInSteps(ctx, func(fill func(int64) error) error {
+		if !s.pacesWriteback() || s.diskFull.Load() {
+			return fill(unpacedStep)
+		}
+		return p.step(func(room int64) (bool, error) { return true, fill(room) })
+	})
+	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
+		s.fail(fmt.Errorf("background writer: %w", err))
+	}
 }
 
 // writeBackFile sends n bytes at an offset of a file that compaction or a snapshot is writing to the disk.
 func (s *Store) writeBackFile(name string, offset, n int64) error {
-	if n <= minWritebackStep || !s.pacesWriteback() {
+	if n <= s.leastStep() || !s.pacesWriteback() {
 		return nil
 	}
 	_, err := s.writeInSteps([]vfs.Range{{Name: name, Offset: offset, Bytes: n}}, s.diskFull.Load)

@@ -108,7 +108,9 @@ func (s *Store) writerStep(ctx context.Context) error {
 		s.checkSpace()
 	}
 	if s.journal.NeedsSpare() && !s.diskFull.Load() {
-		if err := s.journal.Prepare(ctx); err != nil && !isDiskFull(err) {
+		if s.gradual != nil {
+			s.wg.Go(func() { s.prepareSpare(ctx) })
+		} else if err := s.journal.Prepare(ctx); err != nil && !isDiskFull(err) {
 			return err
 		}
 	}
