@@ -607,3 +607,19 @@ func appendFrame(dst []byte, salt uint32, f *Frame) []byte {
 	dst = append(append(dst, h[:]...), f.Payload...)
 	return append(dst, make([]byte, f.Size()-FrameBytes-len(f.Payload))...)
 }
+
+// An empty file would keep its reserved space, and count as a spare although no write can use it.
+func TestSpareWhoseZerosWereInterruptedIsRemoved(t *testing.T) {
+	k := newKit(t)
+	f, err := k.fs.Create("j/" + fileName(7))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	k.mustOpen(Start{})
+	if files, err := k.fs.ReadDir("j"); err != nil || len(files) != 1 || files[0].Size != k.opts.FirstBytes {
+		t.Errorf("the journal has the files %+v; %v", files, err)
+	}
+}

@@ -69,6 +69,13 @@ func (j *Journal) recover(ctx context.Context, start Start, fn func(*Frame) erro
 	if err := binary.Read(j.opts.Random, binary.LittleEndian, &j.mark); err != nil {
 		return rec, fmt.Errorf("random number: %w", err)
 	}
+	j.spares = slices.DeleteFunc(j.spares, func(f *file) bool {
+		stub := f.bytes < j.opts.FirstBytes // a crash has interrupted its zeros
+		if stub {
+			j.discard(f)
+		}
+		return stub
+	})
 	for len(j.spares) > maxSpares+1 {
 		j.discard(j.spares[0])
 		j.spares = j.spares[1:]

@@ -418,3 +418,48 @@ func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
 		t.Errorf("write-behind began after %d records", next)
 	}
 }
+
+// slowJournal is a disk whose journal files take 3 ms to sync. It counts those that are used without zeros.
+type slowJournal struct {
+	*gradualDisk
+	unzeroed atomic.Int64
+}
+
+type slowJournalFile struct {
+	vfs.File
+	disk *slowJournal
+}
+
+func (d *slowJournal) Create(name string) (vfs.File, error) {
+	f, err := d.gradualDisk.Create(name)
+	if err != nil || !strings.HasSuffix(name, ".journal") {
+		return f, err
+	}
+	return slowJournalFile{f, d}, nil
+}
+
+func (f slowJournalFile) Sync() error {
+	sleep(context.Background(), 3*time.Millisecond)
+	return f.File.Sync()
+}
+
+func (f slowJournalFile) Truncate(size int64) error {
+	f.disk.unzeroed.Add(1)
+	return f.File.Truncate(size)
+}
+
+func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &slowJournal{gradualDisk: newGradualDisk()}
+		o := d.options(t)
+		o.FS, o.JournalFileBytes, o.Now, o.Monotonic, o.sleep = d, 64<<20, nil, nil, nil
+		f := newFeeder(createLog(t, openStore(t, o), testID(1), Config{}))
+		for i := range int64(250) { // the first file has 4 MiB
+			f.add(rec(1, "", value(0, 20_000)))
+			f.wait(t, i+1)
+		}
+		if n := d.unzeroed.Load(); n > 0 {
+			t.Errorf("%d journal files were used without zeros", n)
+		}
+	})
+}

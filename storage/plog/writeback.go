@@ -44,9 +44,10 @@ type pacer struct {
 	s         *Store
 	committed int64 // Store.committedBytes at the last step
 	owed      int64
+	urgency   int64 // multiplies what the work owes
 }
 
-func (s *Store) newPacer() pacer { return pacer{s: s, committed: s.committedBytes.Load()} }
+func (s *Store) newPacer() pacer { return pacer{s: s, committed: s.committedBytes.Load(), urgency: 1} }
 
 // step waits for its turn, and calls write with the bytes that it may send to the disk. write reports whether it
 // has used them all.
@@ -55,7 +56,7 @@ func (p *pacer) step(write func(room int64) (full bool, err error)) error {
 	s.writebackTurn <- struct{}{}
 	defer func() { <-s.writebackTurn }()
 	live := s.committedBytes.Load() - p.committed
-	p.committed, p.owed = p.committed+live, p.owed+2*live
+	p.committed, p.owed = p.committed+live, p.owed+2*p.urgency*live
 	size := max(s.writebackStep, s.leastStep())
 	room := max(size, p.owed/catchUpSteps)
 	p.owed = max(p.owed-room, 0)
@@ -105,6 +106,8 @@ func (s *Store) prepareSpare(ctx context.Context) {
 		if !s.pacesWriteback() || s.diskFull.Load() {
 			return fill(unpacedStep)
 		}
+		// The spare must be ready before the current file is full, and a new store's first file is small.
+		p.urgency = max(s.journal.FileBytes()/cmp.Or(s.journal.LiveBytes(), s.journal.FileBytes()), 1)
 		return p.step(func(room int64) (bool, error) { return true, fill(room) })
 	})
 	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
