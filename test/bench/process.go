@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -123,7 +124,7 @@ func (p *process) ready(ctx context.Context, check func() error) error {
 		case <-p.ended:
 			return fmt.Errorf("%s ended: %s", p.name, tail(p.log.Name()))
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("%s is not ready", p.name), err)
+			return errors.Join(fmt.Errorf("%s is not ready: %s", p.name, tail(p.log.Name())), err)
 		case <-time.After(time.Millisecond):
 		}
 	}
@@ -139,7 +140,8 @@ func (p *process) readyHTTP(ctx context.Context, path string) error {
 		}
 		defer resp.Body.Close()
 		if resp.StatusCode >= 300 && path != "/" {
-			return fmt.Errorf("%s: %s", path, resp.Status)
+			body, _ := io.ReadAll(resp.Body) // it names the failing check
+			return fmt.Errorf("%s: %s: %s", path, resp.Status, body)
 		}
 		return nil
 	})
