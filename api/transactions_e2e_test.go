@@ -109,6 +109,9 @@ func TestTransactionRefused(t *testing.T) {
 			t.Errorf("%s: %d %s %v, want %d %s", name, status, a.Code, a.Index, tt.status, tt.code)
 		}
 	}
+	if status := post(t, n, "/v1/transactions?wait_visible=soon", `{"id":"a","produce":[{"topic":"t","value":"1"}]}`, nil); status != 400 {
+		t.Errorf("an invalid wait_visible: %d", status)
+	}
 	if status, a := transact(t, n, `{"id":"a","produce":[{"topic":"t","value":"1"}]}`); status != 200 || a.Duplicate {
 		t.Errorf("after the refusals: %d %+v", status, a)
 	}

@@ -20,8 +20,9 @@ func (n *Node) openTransactions() {
 	n.txns = transactions.New(transactions.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Marks: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
 		Appender: n.broker, Tracer: n.tracing.Tracer(),
-		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
-		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
+		Delegates: func() bool { return metadata.AgreedOn(format.DelegatedTransactions) },
+		Peer:      func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
+		Logger:    n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone, Absent: metadata.PartitionAbsent,
 		MaxBytes: int64(n.cfg.ClientStateBytes), MaxRequests: n.o.Tuning.TransactionRequests,
 		Closed: func() bool { return metadata.ReadOnly().Fence.Stage >= readonly.Closing },

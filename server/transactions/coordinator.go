@@ -85,6 +85,8 @@ type Options struct {
 	Closed func() bool
 	// Owners reports whether every node can read the owners of requests; nil: they can.
 	Owners func() bool
+	// Delegates reports whether every node knows Request.Records; nil: they do.
+	Delegates func() bool
 	// Absent reports whether a partition does not exist or is being restored, so that it needs no marker. It must
 	// use the cluster's latest metadata, or a marker could be lost. Nil: whether Topics does not know it.
 	Absent func(ctx context.Context, topic string, p int32) bool
@@ -124,6 +126,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Owners == nil {
 		o.Owners = func() bool { return true }
+	}
+	if o.Delegates == nil {
+		o.Delegates = func() bool { return true }
 	}
 	if topics := o.Topics; o.Absent == nil {
 		o.Absent = func(_ context.Context, topic string, p int32) bool {

@@ -21,9 +21,8 @@ import (
 )
 
 // A node may send a request's records together with its begin. The coordinator then writes and commits them itself,
-// which saves a round trip. If a write fails, or if the coordinator is of an older release, the transaction stays open
-// and the node writes the records as usual. Partitions recognize those that they have, and reject the others with
-// the precise error.
+// which saves a round trip. If a write fails, the transaction stays open and the node writes the records as usual.
+// Partitions recognize those that they have, and reject the others with the precise error.
 
 // delegatedWait is how long a coordinator waits for the records of a request, and then for its markers.
 const delegatedWait = time.Second

@@ -186,7 +186,7 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 func (c *Coordinator) checkTopicIDs(ids map[string]server.TopicID) error {
 	for name, id := range ids {
 		if t, err := c.o.Topics.Topic(name); err != nil || t.ID != id {
-			return fmt.Errorf("%w: topic %q was deleted and created again, and not all nodes know that yet", ErrUnavailable, name)
+			return fmt.Errorf("%w: topic %q has just been deleted and created again; retry", ErrUnavailable, name)
 		}
 	}
 	return nil
@@ -210,6 +210,9 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 			d.Held, d.changed = true, e.watch()
 		}
 		return d, q, nil
+	}
+	if slices.Contains(s.aborted, r.Attempt) { // its node has missed the response, and must not begin it again
+		return d, nil, fmt.Errorf("%w: transaction %q was aborted by another request; send it again", server.ErrThrottled, r.ID)
 	}
 	if err := s.c.stalls.check(r.Partitions); err != nil {
 		return d, nil, err

@@ -118,11 +118,14 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 	}
 	r.Attempt = newAttempt(f.c.o.Epoch())
 	var res route.Result[reply]
-	delegates, inDoubt := err == nil && r.Records != nil && node != f.c.o.Node, false
+	delegates, inDoubt := err == nil && r.Records != nil && node != f.c.o.Node && f.c.o.Delegates(), false
 	if delegates {
 		res.Response, inDoubt, err = f.delegate(ctx, node, r)
 	}
 	r.Records = nil
+	if inDoubt { // as in delegate
+		ctx = context.WithoutCancel(ctx)
+	}
 	if !delegates || inDoubt || route.Retryable(err) {
 		res, err = f.do(ctx, r.ID, &call{Op: opBegin, Request: &r})
 	}

@@ -32,6 +32,7 @@ type shard struct {
 	own      []*entry   // ids that carry requests out
 	names    int        // of such ids that were tried
 
+	aborted   []uint64   // the latest attempts that an operator has aborted, at most maxActiveRequests
 	completed []*txn.Txn // whose records are not written yet; at most one for each of own
 }
 
@@ -129,6 +130,10 @@ func (w *turn) judge(e *entry, spare int64, ev txn.Event) txn.Outcome {
 		w.ended = append(w.ended, o.Next)
 	}
 	if o.Next.State == txn.PrepareAbort && e.request.id != "" {
+		_, byOperator := ev.(txn.Abort)
+		if q := s.requests[e.request]; q != nil && byOperator {
+			s.aborted = append(s.aborted[max(len(s.aborted)+1-maxActiveRequests, 0):], q.Attempt)
+		}
 		w.forget(e.request) // a mended one may have its id
 	}
 	return o

@@ -34,6 +34,9 @@ type linkFault struct {
 
 func (l *link) Transactions(ctx context.Context, request []byte) ([]byte, error) {
 	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // a connection passes on a cancellation, but no trace
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
 	l.calls++
 	if l.calls > len(l.faults) {
 		return l.w.c.ServeTransactions(ctx, request)
@@ -144,7 +147,7 @@ func TestNodeWritesTheRecordsThatItsCoordinatorDidNot(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	var ids []string
-	for name, appender := range map[string]transactions.Appender{"older release": nil, "failed write": failingAppender{w.n.Broker}} {
+	for name, appender := range map[string]transactions.Appender{"no appender": nil, "failed write": failingAppender{w.n.Broker}} {
 		w.appender = appender
 		w.reopen()
 		f := (&link{w: w}).front()
@@ -195,6 +198,10 @@ func TestAbortWhileTheCoordinatorWritesIsFinal(t *testing.T) {
 	}
 	_, err = f.Finish(w.ctx, transactions.Ending{ID: "order", Producer: b.Producer, Commit: true})
 	w.refused(err, txn.ErrFenced)
+	lost := &link{w: w, faults: []linkFault{{true, errors.Join(forward.ErrUnreachable, peer.ErrLost)}}}
+	if b, err := lost.front().Begin(w.ctx, delegated("order")); err == nil {
+		t.Errorf("after a lost response, it began again: %+v", b)
+	}
 	w.reads()
 }
 
@@ -209,6 +216,20 @@ func TestClientThatDisconnectsLeavesNoRecordsUndecided(t *testing.T) {
 		t.Fatalf("%+v, %v", b, err)
 	}
 	w.reads(everywhere("order")...)
+}
+
+// The node needs the producer in order to abort what the coordinator has written.
+func TestLostResponseIsRecoveredAfterTheClientHasDisconnected(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	ctx, disconnect := context.WithCancel(w.ctx)
+	defer disconnect()
+	w.appender = &hookedAppender{failingAppender{w.n.Broker}, disconnect}
+	w.reopen()
+	lost := &link{w: w, faults: []linkFault{{true, errors.Join(forward.ErrUnreachable, peer.ErrLost)}}}
+	if b, err := lost.front().Begin(ctx, delegated("order")); err != nil || b.Committed || !b.InDoubt {
+		t.Errorf("%+v, %v", b, err)
+	}
 }
 
 func TestCoordinatorWithAnotherTopicOfTheNameBeginsNothing(t *testing.T) {

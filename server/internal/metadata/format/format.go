@@ -101,6 +101,9 @@ const (
 	// CombinedReads are forwarded reads of several partitions, and of a key together with its record. They are not
 	// stored, but an older leader would reject them as malformed.
 	CombinedReads Feature = 8
+	// DelegatedTransactions are written by their coordinator. After a lost response and a failover, an older one would
+	// report the first attempt as a duplicate.
+	DelegatedTransactions Feature = 8
 	// RequestResults are the metadata entries with the responses of administrative requests. An older
 	// node would run a retry again, and copy the entries into backups.
 	RequestResults Feature = 8
