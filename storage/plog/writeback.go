@@ -18,7 +18,7 @@ const (
 	minWritebackStep = 128 << 10
 	maxWritebackStep = 4 << 20
 	writebackTime    = 4 * time.Millisecond
-	// unpacedStep is the step of a new journal file without live writes. It limits the wait of the first one.
+	// unpacedStep is the largest step of a new journal file, and its step without live writes. It limits their wait.
 	unpacedStep = 1 << 20
 	// writebackFileCost is the least that a file counts for, because the disk also limits operations per second.
 	writebackFileCost = 16 << 10
@@ -108,7 +108,7 @@ func (s *Store) prepareSpare(ctx context.Context) {
 		}
 		// The spare must be ready before the current file is full, and a new store's first file is small.
 		p.urgency = max(s.journal.FileBytes()/cmp.Or(s.journal.LiveBytes(), s.journal.FileBytes()), 1)
-		return p.step(func(room int64) (bool, error) { return true, fill(room) })
+		return p.step(func(room int64) (bool, error) { return true, fill(min(room, unpacedStep)) })
 	})
 	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
 		s.fail(fmt.Errorf("background writer: %w", err))
