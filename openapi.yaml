@@ -2013,13 +2013,13 @@ paths:
       summary: Run a transaction
       description: >-
         Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or
-        nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to
-        topic, poll a group and send the poll's `ack` in `commit`.
+        nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`.
+        For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 
 
         Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day
         returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes.
-        IDs are scoped to the user.
+        IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 
 
         409 `acknowledged` means that another request has already acknowledged the same records, and 409
@@ -2111,7 +2111,8 @@ paths:
       summary: Abort a transaction
       description: >-
         Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records.
-        Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+        Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover.
+        Does nothing if no transaction is open.
       responses:
         '204':
           description: The ID no longer has an open transaction.

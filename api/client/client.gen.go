@@ -7345,9 +7345,9 @@ type ClientInterface interface {
 
 	// RunTransactionWithBody Run a transaction
 	//
-	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 	//
-	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
@@ -7360,9 +7360,9 @@ type ClientInterface interface {
 
 	// RunTransaction Run a transaction
 	//
-	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 	//
-	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
@@ -7375,7 +7375,7 @@ type ClientInterface interface {
 
 	// AbortTransaction Abort a transaction
 	//
-	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
 	//
 	// Corresponds with DELETE /v1/transactions/{id} (the `AbortTransaction` operationId).
 	AbortTransaction(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -9267,9 +9267,9 @@ func (c *Client) ListTransactions(ctx context.Context, params *ListTransactionsP
 
 // RunTransactionWithBody Run a transaction
 //
-// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 //
-// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
@@ -9292,9 +9292,9 @@ func (c *Client) RunTransactionWithBody(ctx context.Context, contentType string,
 
 // RunTransaction Run a transaction
 //
-// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 //
-// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
@@ -9317,7 +9317,7 @@ func (c *Client) RunTransaction(ctx context.Context, body RunTransactionJSONRequ
 
 // AbortTransaction Abort a transaction
 //
-// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
 //
 // Corresponds with DELETE /v1/transactions/{id} (the `AbortTransaction` operationId).
 func (c *Client) AbortTransaction(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -16861,9 +16861,9 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithBodyWithResponse Run a transaction
 	//
-	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 	//
-	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
@@ -16876,9 +16876,9 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithResponse Run a transaction
 	//
-	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+	// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 	//
-	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
@@ -16891,7 +16891,7 @@ type ClientWithResponsesInterface interface {
 
 	// AbortTransactionWithResponse Abort a transaction
 	//
-	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -28960,9 +28960,9 @@ func (c *ClientWithResponses) ListTransactionsWithResponse(ctx context.Context, 
 
 // RunTransactionWithBodyWithResponse Run a transaction
 //
-// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 //
-// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
@@ -28981,9 +28981,9 @@ func (c *ClientWithResponses) RunTransactionWithBodyWithResponse(ctx context.Con
 
 // RunTransactionWithResponse Run a transaction
 //
-// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
+// Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`. For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 //
-// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
+// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
@@ -29002,7 +29002,7 @@ func (c *ClientWithResponses) RunTransactionWithResponse(ctx context.Context, bo
 
 // AbortTransactionWithResponse Abort a transaction
 //
-// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
 //
 // Returns a wrapper object for the known response body format(s).
 //

@@ -123,10 +123,9 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 		res.Response, inDoubt, err = f.delegate(ctx, node, r)
 	}
 	r.Records = nil
-	if inDoubt { // as in delegate
-		ctx = context.WithoutCancel(ctx)
-	}
-	if !delegates || inDoubt || route.Retryable(err) {
+	if inDoubt { // detached as in delegate; the router limits its retries
+		res, err = f.do(context.WithoutCancel(ctx), r.ID, &call{Op: opBegin, Request: &r})
+	} else if !delegates || route.Retryable(err) {
 		res, err = f.do(ctx, r.ID, &call{Op: opBegin, Request: &r})
 	}
 	if errors.Is(err, ErrInProgress) {

@@ -218,7 +218,13 @@ func (t *Transaction) Commit(ctx context.Context, c Finisher, groups OffsetCommi
 	}
 	ending.Commit = true
 	ending.Answer, _ = json.Marshal(t.locations()) // strings and integers cannot fail
-	visible, err = c.Finish(ctx, ending)
+	detached := context.WithoutCancel(ctx)         // or a client that disconnects now would leave its records undecided
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		detached, cancel = context.WithDeadline(detached, deadline)
+		defer cancel()
+	}
+	visible, err = c.Finish(detached, ending)
 	switch {
 	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
 	case errors.Is(err, txn.ErrFenced) && !b.InDoubt: // the only proof that the commit was rejected

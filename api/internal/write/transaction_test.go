@@ -38,6 +38,20 @@ func TestFailedCommitHasAnUnknownOutcomeUnlessItWasAborted(t *testing.T) {
 	}
 }
 
+type cancelableFinisher struct{}
+
+func (cancelableFinisher) Finish(ctx context.Context, _ transactions.Ending) (bool, error) {
+	return true, ctx.Err()
+}
+
+func TestWrittenRecordsAreCommittedAfterADisconnect(t *testing.T) {
+	ctx, disconnect := context.WithCancel(t.Context())
+	disconnect()
+	if _, _, err := new(Transaction).Commit(ctx, cancelableFinisher{}, nil, &transactions.Begun{}); err != nil {
+		t.Error(err)
+	}
+}
+
 type failingCommitter struct{}
 
 func (failingCommitter) CommitIn(context.Context, coordinator.Committer, coordinator.InTransaction, []coordinator.Committed) error {
