@@ -362,6 +362,7 @@ func (s *Store) account() {
 		}
 	}
 	s.evictMu.Unlock()
+	direct := written
 	for i := range s.frames {
 		written += int64(s.frames[i].Size())
 	}
@@ -370,6 +371,7 @@ func (s *Store) account() {
 	}
 	s.replayBytes.Add(written)
 	s.committedBytes.Add(written)
+	s.journaledBytes.Add(written - direct)
 	s.sinceSpaceCheck += written
 	clear(s.frames)
 	clear(s.parts)

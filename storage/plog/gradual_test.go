@@ -216,7 +216,7 @@ func TestStepsFollowTheLiveWritesGradually(t *testing.T) {
 		pauses := 0
 		s := pacedStore(t, func() { pauses++ })
 		s.measuredDirect.Store(direct)
-		p := s.newPacer()
+		p := s.newPacer(&s.committedBytes)
 		var sent, largest int64
 		for i := range int64(steps) {
 			if i%c.every == 0 {
@@ -240,7 +240,7 @@ func TestBackgroundWorkTakesTurns(t *testing.T) {
 		var steps atomic.Int64
 		for range 3 {
 			go func() {
-				p := s.newPacer()
+				p := s.newPacer(&s.committedBytes)
 				_ = p.step(func(int64) (bool, error) { steps.Add(1); return true, nil })
 			}()
 		}
@@ -422,7 +422,8 @@ func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
 // slowJournal is a disk whose journal files take 3 ms to sync. It counts those that are used without zeros.
 type slowJournal struct {
 	*gradualDisk
-	unzeroed atomic.Int64
+	unzeroed                  atomic.Int64
+	syncedZeros, largestZeros atomic.Int64 // of spares; the largest is per sync
 }
 
 type slowJournalFile struct {
@@ -439,6 +440,10 @@ func (d *slowJournal) Create(name string) (vfs.File, error) {
 }
 
 func (f slowJournalFile) Sync() error {
+	zeros := max(f.disk.zeros.Load()-firstJournalBytes, 0)
+	if step := zeros - f.disk.syncedZeros.Swap(zeros); step > f.disk.largestZeros.Load() {
+		f.disk.largestZeros.Store(step)
+	}
 	sleep(context.Background(), 3*time.Millisecond)
 	return f.File.Sync()
 }
@@ -449,17 +454,33 @@ func (f slowJournalFile) Truncate(size int64) error {
 }
 
 func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
+	for _, size := range []int{20_000, 100_000} {
+		synctest.Test(t, func(t *testing.T) {
+			d := writeWithSlowJournal(t, size, 5<<20/size) // more than the first file holds
+			if n := d.unzeroed.Load(); n > 0 {
+				t.Errorf("records of %d bytes: %d journal files were used without zeros", size, n)
+			}
+		})
+	}
+}
+
+func TestDirectWritesDoNotEnlargeTheStepsOfASpare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &slowJournal{gradualDisk: newGradualDisk()}
-		o := d.options(t)
-		o.FS, o.JournalFileBytes, o.Now, o.Monotonic, o.sleep = d, 64<<20, nil, nil, nil
-		f := newFeeder(createLog(t, openStore(t, o), testID(1), Config{}))
-		for i := range int64(250) { // the first file has 4 MiB
-			f.add(rec(1, "", value(0, 20_000)))
-			f.wait(t, i+1)
-		}
-		if n := d.unzeroed.Load(); n > 0 {
-			t.Errorf("%d journal files were used without zeros", n)
+		if n := writeWithSlowJournal(t, 900_000, 20).largestZeros.Load(); n == 0 || n > unpacedStep {
+			t.Errorf("the largest step of zeros has %d bytes", n)
 		}
 	})
+}
+
+// writeWithSlowJournal commits records to a new store, one at a time.
+func writeWithSlowJournal(t *testing.T, size, records int) *slowJournal {
+	d := &slowJournal{gradualDisk: newGradualDisk()}
+	o := d.options(t)
+	o.FS, o.JournalFileBytes, o.DirectBytes, o.Now, o.Monotonic, o.sleep = d, 64<<20, 512<<10, nil, nil, nil
+	f := newFeeder(createLog(t, openStore(t, o), testID(1), Config{}))
+	for i := range int64(records) {
+		f.add(rec(1, "", value(0, size)))
+		f.wait(t, i+1)
+	}
+	return d
 }

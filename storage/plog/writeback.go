@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/segment"
@@ -18,7 +19,7 @@ const (
 	minWritebackStep = 128 << 10
 	maxWritebackStep = 4 << 20
 	writebackTime    = 4 * time.Millisecond
-	// unpacedStep is the largest step of a new journal file, and its step without live writes. It limits their wait.
+	// unpacedStep is the step of a new journal file without live writes. It limits the wait of the first one.
 	unpacedStep = 1 << 20
 	// writebackFileCost is the least that a file counts for, because the disk also limits operations per second.
 	writebackFileCost = 16 << 10
@@ -42,12 +43,15 @@ func (s *Store) leastStep() int64 { return cmp.Or(s.measuredDirect.Load()/4, min
 // load outruns it. It pays gradually, or each large commit cycle would be followed by a step of twice its size.
 type pacer struct {
 	s         *Store
-	committed int64 // Store.committedBytes at the last step
+	live      *atomic.Int64 // the bytes that the work must keep up with
+	committed int64         // live at the last step
 	owed      int64
 	urgency   int64 // multiplies what the work owes
 }
 
-func (s *Store) newPacer() pacer { return pacer{s: s, committed: s.committedBytes.Load(), urgency: 1} }
+func (s *Store) newPacer(live *atomic.Int64) pacer {
+	return pacer{s: s, live: live, committed: live.Load(), urgency: 1}
+}
 
 // step waits for its turn, and calls write with the bytes that it may send to the disk. write reports whether it
 // has used them all.
@@ -55,7 +59,7 @@ func (p *pacer) step(write func(room int64) (full bool, err error)) error {
 	s := p.s
 	s.writebackTurn <- struct{}{}
 	defer func() { <-s.writebackTurn }()
-	live := s.committedBytes.Load() - p.committed
+	live := p.live.Load() - p.committed
 	p.committed, p.owed = p.committed+live, p.owed+2*p.urgency*live
 	size := max(s.writebackStep, s.leastStep())
 	room := max(size, p.owed/catchUpSteps)
@@ -92,7 +96,7 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 		}
 		return room <= 0, s.failOnSyncError(s.gradual.WriteBack(step))
 	}
-	for p := s.newPacer(); err == nil && done < len(ranges) && s.running.Err() == nil && !stop(); {
+	for p := s.newPacer(&s.committedBytes); err == nil && done < len(ranges) && s.running.Err() == nil && !stop(); {
 		err = p.step(write)
 	}
 	return done, err
@@ -101,14 +105,14 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 // prepareSpare fills a new journal file with zeros. That takes long at the pace of live writes, so it runs beside
 // the background writer.
 func (s *Store) prepareSpare(ctx context.Context) {
-	p := s.newPacer()
+	p := s.newPacer(&s.journaledBytes) // direct writes do not fill the journal
 	err := s.journal.PrepareInSteps(ctx, func(fill func(int64) error) error {
 		if !s.pacesWriteback() || s.diskFull.Load() {
 			return fill(unpacedStep)
 		}
 		// The spare must be ready before the current file is full, and a new store's first file is small.
 		p.urgency = max(s.journal.FileBytes()/cmp.Or(s.journal.LiveBytes(), s.journal.FileBytes()), 1)
-		return p.step(func(room int64) (bool, error) { return true, fill(min(room, unpacedStep)) })
+		return p.step(func(room int64) (bool, error) { return true, fill(room) })
 	})
 	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
 		s.fail(fmt.Errorf("background writer: %w", err))
