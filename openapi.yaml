@@ -2111,8 +2111,8 @@ paths:
       summary: Abort a transaction
       description: >-
         Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records.
-        Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover.
-        Does nothing if no transaction is open.
+        Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover
+        or during an upgrade. Does nothing if no transaction is open.
       responses:
         '204':
           description: The ID no longer has an open transaction.

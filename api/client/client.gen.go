@@ -7375,7 +7375,7 @@ type ClientInterface interface {
 
 	// AbortTransaction Abort a transaction
 	//
-	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
+	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover or during an upgrade. Does nothing if no transaction is open.
 	//
 	// Corresponds with DELETE /v1/transactions/{id} (the `AbortTransaction` operationId).
 	AbortTransaction(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -9317,7 +9317,7 @@ func (c *Client) RunTransaction(ctx context.Context, body RunTransactionJSONRequ
 
 // AbortTransaction Abort a transaction
 //
-// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
+// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover or during an upgrade. Does nothing if no transaction is open.
 //
 // Corresponds with DELETE /v1/transactions/{id} (the `AbortTransaction` operationId).
 func (c *Client) AbortTransaction(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -16891,7 +16891,7 @@ type ClientWithResponsesInterface interface {
 
 	// AbortTransactionWithResponse Abort a transaction
 	//
-	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
+	// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover or during an upgrade. Does nothing if no transaction is open.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -29002,7 +29002,7 @@ func (c *ClientWithResponses) RunTransactionWithResponse(ctx context.Context, bo
 
 // AbortTransactionWithResponse Abort a transaction
 //
-// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover. Does nothing if no transaction is open.
+// Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records. Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover or during an upgrade. Does nothing if no transaction is open.
 //
 // Returns a wrapper object for the known response body format(s).
 //
