@@ -347,6 +347,8 @@ func (s *Store) finish(c *Cycle, ops []*op) {
 	}
 }
 
+func wholePages(bytes int64) int64 { return (bytes + journal.PageBytes - 1) &^ (journal.PageBytes - 1) }
+
 // account updates the store's counters after a commit cycle, evicts old batches from the logs' in-memory
 // caches, and wakes the background writer if it has work.
 func (s *Store) account() {
@@ -362,16 +364,16 @@ func (s *Store) account() {
 		}
 	}
 	s.evictMu.Unlock()
-	direct := written
+	journaled := int64(0)
 	for i := range s.frames {
-		written += int64(s.frames[i].Size())
+		journaled += int64(s.frames[i].Size())
 	}
 	if len(s.frames) > 0 {
-		written = (written + journal.PageBytes - 1) &^ (journal.PageBytes - 1)
+		written = wholePages(written + journaled)
 	}
 	s.replayBytes.Add(written)
 	s.committedBytes.Add(written)
-	s.journaledBytes.Add(written - direct)
+	s.journaledBytes.Add(wholePages(journaled))
 	s.sinceSpaceCheck += written
 	clear(s.frames)
 	clear(s.parts)

@@ -422,13 +422,15 @@ func TestSlowDiskKeepsFewBytesOnlyInTheJournal(t *testing.T) {
 // slowJournal is a disk whose journal files take 3 ms to sync. It counts those that are used without zeros.
 type slowJournal struct {
 	*gradualDisk
-	unzeroed                  atomic.Int64
-	syncedZeros, largestZeros atomic.Int64 // of spares; the largest is per sync
+	unzeroed     atomic.Int64
+	live         atomic.Bool // a record has been committed
+	largestZeros int64       // per sync since then; mu guards it
 }
 
 type slowJournalFile struct {
 	vfs.File
-	disk *slowJournal
+	disk  *slowJournal
+	zeros int64 // since the last sync; disk.mu guards it
 }
 
 func (d *slowJournal) Create(name string) (vfs.File, error) {
@@ -436,19 +438,23 @@ func (d *slowJournal) Create(name string) (vfs.File, error) {
 	if err != nil || !strings.HasSuffix(name, ".journal") {
 		return f, err
 	}
-	return slowJournalFile{f, d}, nil
+	return &slowJournalFile{File: f, disk: d}, nil
 }
 
-func (f slowJournalFile) Sync() error {
-	zeros := max(f.disk.zeros.Load()-firstJournalBytes, 0)
-	if step := zeros - f.disk.syncedZeros.Swap(zeros); step > f.disk.largestZeros.Load() {
-		f.disk.largestZeros.Store(step)
+func (f *slowJournalFile) WriteAt(b []byte, at int64) (int, error) {
+	if f.disk.live.Load() && bytes.Count(b, []byte{0}) == len(b) {
+		f.disk.locked(func() { f.zeros += int64(len(b)) })
 	}
+	return f.File.WriteAt(b, at)
+}
+
+func (f *slowJournalFile) Sync() error {
+	f.disk.locked(func() { f.disk.largestZeros, f.zeros = max(f.disk.largestZeros, f.zeros), 0 })
 	sleep(context.Background(), 3*time.Millisecond)
 	return f.File.Sync()
 }
 
-func (f slowJournalFile) Truncate(size int64) error {
+func (f *slowJournalFile) Truncate(size int64) error {
 	f.disk.unzeroed.Add(1)
 	return f.File.Truncate(size)
 }
@@ -464,12 +470,20 @@ func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
 	}
 }
 
-func TestDirectWritesDoNotEnlargeTheStepsOfASpare(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if n := writeWithSlowJournal(t, 900_000, 20).largestZeros.Load(); n == 0 || n > unpacedStep {
-			t.Errorf("the largest step of zeros has %d bytes", n)
-		}
-	})
+func TestStepsOfASpareAreLimited(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		size, limit int
+	}{{"direct", 900_000, unpacedStep}, {"journaled", 400_000, maxWritebackStep}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := writeWithSlowJournal(t, c.size, 10)
+			d.locked(func() {
+				if n := d.largestZeros; n == 0 || n > int64(c.limit) {
+					t.Errorf("%s writes: the largest step of zeros has %d bytes", c.name, n)
+				}
+			})
+		})
+	}
 }
 
 // writeWithSlowJournal commits records to a new store, one at a time.
@@ -481,6 +495,7 @@ func writeWithSlowJournal(t *testing.T, size, records int) *slowJournal {
 	for i := range int64(records) {
 		f.add(rec(1, "", value(0, size)))
 		f.wait(t, i+1)
+		d.live.Store(true)
 	}
 	return d
 }

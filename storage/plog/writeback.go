@@ -105,14 +105,15 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 // prepareSpare fills a new journal file with zeros. That takes long at the pace of live writes, so it runs beside
 // the background writer.
 func (s *Store) prepareSpare(ctx context.Context) {
-	p := s.newPacer(&s.journaledBytes) // direct writes do not fill the journal
+	p := s.newPacer(&s.journaledBytes) // a direct write takes only a page of the journal
 	err := s.journal.PrepareInSteps(ctx, func(fill func(int64) error) error {
 		if !s.pacesWriteback() || s.diskFull.Load() {
 			return fill(unpacedStep)
 		}
-		// The spare must be ready before the current file is full, and a new store's first file is small.
+		// The spare should be ready before the current file is full, and a new store's first file is small.
+		// A late spare only makes syncs slower, so it does not justify a step of any size.
 		p.urgency = max(s.journal.FileBytes()/cmp.Or(s.journal.LiveBytes(), s.journal.FileBytes()), 1)
-		return p.step(func(room int64) (bool, error) { return true, fill(room) })
+		return p.step(func(room int64) (bool, error) { return true, fill(min(room, maxWritebackStep)) })
 	})
 	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
 		s.fail(fmt.Errorf("background writer: %w", err))
