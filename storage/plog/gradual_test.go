@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -460,11 +461,12 @@ func (f *slowJournalFile) Truncate(size int64) error {
 }
 
 func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
-	for _, size := range []int{20_000, 100_000} {
+	// This disk looks slow, so by default it soon writes the larger records directly. A DirectBytes of -1 prevents that.
+	for _, c := range []struct{ size, directBytes int }{{20_000, 0}, {100_000, 0}, {100_000, -1}} {
 		synctest.Test(t, func(t *testing.T) {
-			d := writeWithSlowJournal(t, size, 5<<20/size) // more than the first file holds
+			d, _ := writeWithSlowJournal(t, c.directBytes, c.size, 5<<20/c.size) // more than the first file holds
 			if n := d.unzeroed.Load(); n > 0 {
-				t.Errorf("records of %d bytes: %d journal files were used without zeros", size, n)
+				t.Errorf("%+v: %d journal files were used without zeros", c, n)
 			}
 		})
 	}
@@ -476,7 +478,7 @@ func TestStepsOfASpareAreLimited(t *testing.T) {
 		size, limit int
 	}{{"direct", 900_000, unpacedStep}, {"journaled", 400_000, maxWritebackStep}} {
 		synctest.Test(t, func(t *testing.T) {
-			d := writeWithSlowJournal(t, c.size, 10)
+			d, _ := writeWithSlowJournal(t, 0, c.size, 10)
 			d.locked(func() {
 				if n := d.largestZeros; n == 0 || n > int64(c.limit) {
 					t.Errorf("%s writes: the largest step of zeros has %d bytes", c.name, n)
@@ -486,16 +488,27 @@ func TestStepsOfASpareAreLimited(t *testing.T) {
 	}
 }
 
+func TestDirectWriteCountsAsOneJournalPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := writeWithSlowJournal(t, 0, 900_000, 10)
+		synctest.Wait()
+		if n := s.journaledBytes.Load(); n != 10*journal.PageBytes {
+			t.Errorf("10 direct writes count as %d journaled bytes", n)
+		}
+	})
+}
+
 // writeWithSlowJournal commits records to a new store, one at a time.
-func writeWithSlowJournal(t *testing.T, size, records int) *slowJournal {
+func writeWithSlowJournal(t *testing.T, directBytes, size, records int) (*slowJournal, *Store) {
 	d := &slowJournal{gradualDisk: newGradualDisk()}
 	o := d.options(t)
-	o.FS, o.JournalFileBytes, o.DirectBytes, o.Now, o.Monotonic, o.sleep = d, 64<<20, 512<<10, nil, nil, nil
-	f := newFeeder(createLog(t, openStore(t, o), testID(1), Config{}))
+	o.FS, o.JournalFileBytes, o.DirectBytes, o.Now, o.Monotonic, o.sleep = d, 64<<20, int64(directBytes), nil, nil, nil
+	s := openStore(t, o)
+	f := newFeeder(createLog(t, s, testID(1), Config{}))
 	for i := range int64(records) {
 		f.add(rec(1, "", value(0, size)))
 		f.wait(t, i+1)
 		d.live.Store(true)
 	}
-	return d
+	return d, s
 }

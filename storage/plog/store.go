@@ -34,7 +34,7 @@ type Store struct {
 	replayBytes    atomic.Int64  // bytes that recovery would have to read
 	measuredDirect atomic.Int64  // see directBytes
 	committedBytes atomic.Int64  // that all commit cycles have written so far
-	journaledBytes atomic.Int64  // that they have used of journal files
+	journaledBytes atomic.Int64  // the journal space that they have used, in whole pages
 	clock          clock
 	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
 	omitLate       atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes

@@ -19,7 +19,7 @@ const (
 	minWritebackStep = 128 << 10
 	maxWritebackStep = 4 << 20
 	writebackTime    = 4 * time.Millisecond
-	// unpacedStep is the step of a new journal file without live writes. It limits the wait of the first one.
+	// unpacedStep is the step of a new journal file without live writes. It limits the next write's wait.
 	unpacedStep = 1 << 20
 	// writebackFileCost is the least that a file counts for, because the disk also limits operations per second.
 	writebackFileCost = 16 << 10
@@ -39,18 +39,18 @@ func (s *Store) pacesWriteback() bool {
 // leastStep is minWritebackStep, or less on a disk with little bandwidth.
 func (s *Store) leastStep() int64 { return cmp.Or(s.measuredDirect.Load()/4, minWritebackStep) }
 
-// pacer paces one piece of background work. The work owes two bytes for each byte of the commit cycles, so that no
-// load outruns it. It pays gradually, or each large commit cycle would be followed by a step of twice its size.
+// pacer paces one piece of background work. The work owes two bytes for each live byte, so that it keeps up
+// with the load. It pays gradually, or each large commit cycle would be followed by a step of twice its size.
 type pacer struct {
-	s         *Store
-	live      *atomic.Int64 // the bytes that the work must keep up with
-	committed int64         // live at the last step
-	owed      int64
-	urgency   int64 // multiplies what the work owes
+	s       *Store
+	live    *atomic.Int64 // the bytes that the work must keep up with
+	counted int64         // live at the last step
+	owed    int64
+	urgency int64 // multiplies what the work owes
 }
 
 func (s *Store) newPacer(live *atomic.Int64) pacer {
-	return pacer{s: s, live: live, committed: live.Load(), urgency: 1}
+	return pacer{s: s, live: live, counted: live.Load(), urgency: 1}
 }
 
 // step waits for its turn, and calls write with the bytes that it may send to the disk. write reports whether it
@@ -59,8 +59,8 @@ func (p *pacer) step(write func(room int64) (full bool, err error)) error {
 	s := p.s
 	s.writebackTurn <- struct{}{}
 	defer func() { <-s.writebackTurn }()
-	live := p.live.Load() - p.committed
-	p.committed, p.owed = p.committed+live, p.owed+2*p.urgency*live
+	live := p.live.Load() - p.counted
+	p.counted, p.owed = p.counted+live, p.owed+2*p.urgency*live
 	size := max(s.writebackStep, s.leastStep())
 	room := max(size, p.owed/catchUpSteps)
 	p.owed = max(p.owed-room, 0)
