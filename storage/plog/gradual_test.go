@@ -462,9 +462,12 @@ func (f *slowJournalFile) Truncate(size int64) error {
 
 func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
 	// This disk looks slow, so by default it soon writes the larger records directly. A DirectBytes of -1 prevents that.
-	for _, c := range []struct{ size, directBytes int }{{20_000, 0}, {100_000, 0}, {100_000, -1}} {
+	for _, c := range []struct{ size, records, directBytes int }{{20_000, 250, 0}, {100_000, 400, 0}, {100_000, 50, -1}} {
 		synctest.Test(t, func(t *testing.T) {
-			d, _ := writeWithSlowJournal(t, c.directBytes, c.size, 5<<20/c.size) // more than the first file holds
+			d, s := writeWithSlowJournal(t, c.directBytes, c.size, c.records)
+			if n := s.journaledBytes.Load(); n <= firstJournalBytes {
+				t.Fatalf("%+v: %d journaled bytes do not fill the first file", c, n)
+			}
 			if n := d.unzeroed.Load(); n > 0 {
 				t.Errorf("%+v: %d journal files were used without zeros", c, n)
 			}
