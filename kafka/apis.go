@@ -149,7 +149,7 @@ func adminAPIs() []api {
 			note:        "A node has one directory. Any other directory gets LOG_DIR_NOT_FOUND."},
 		{key: 57, name: "UpdateFeatures", min: 0, max: 2, handle: plain((*Listener).updateFeatures),
 			permissions: permissions{auth.Cluster: auth.Alter},
-			note:        "The features are `transaction.version` (2) and `share.version` (1). Any change gets INVALID_UPDATE_VERSION."},
+			note:        "The [features](#broker-version-and-configs) have fixed levels. Any change gets INVALID_UPDATE_VERSION."},
 		{key: 74, name: "ListConfigResources", min: 0, max: 1, handle: plain((*Listener).listConfigResources),
 			permissions: permissions{auth.Cluster: auth.DescribeConfigs},
 			note:        "Lists nodes, and the topics and configured share groups that the client may describe."},

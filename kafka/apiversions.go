@@ -20,9 +20,52 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	// Clients cache this response, so the list of APIs must not change while the node runs. During a rolling upgrade,
-	// the node therefore advertises the transaction APIs before they work.
-	resp.ApiKeys = k.keys
+	if c.unsupported {
+		resp.ErrorCode = codeUnsupportedVersion
+	} else {
+		resp.ErrorCode = k.validateClient(c.req.(*kmsg.ApiVersionsRequest))
+	}
+	if resp.ErrorCode != codeInvalidRequest {
+		// Clients cache this response, so the list of APIs must not change while the node runs. During a rolling upgrade,
+		// the node therefore advertises the transaction APIs before they work.
+		resp.ApiKeys = k.keys
+		k.addFeatures(resp)
+	}
+	out.buf = resp.AppendTo(out.buf)
+	return nil
+}
+
+// Tools such as Kafbat UI enable their functions by the broker's release. They read it from the feature
+// metadata.version or, in their older versions, from the config inter.broker.protocol.version.
+// They treat a level that is newer than they are as no version, so this is the last level of Kafka 4.0.
+const (
+	metadataFeature = "metadata.version"
+	metadataLevel   = 25
+	metadataRelease = "4.0-IV3"
+)
+
+// feature is one of Kafka's versioned features (KIP-584). Its level is 0 while it is not finalized.
+type feature struct {
+	name                   string
+	level, lowest, highest int16
+}
+
+func (k *Listener) features() []feature {
+	list := []feature{{name: metadataFeature, level: metadataLevel, lowest: metadataLevel, highest: metadataLevel}}
+	if k.transactions != nil {
+		list = append(list, feature{name: transactionName, level: transactionLevel, highest: transactionLevel})
+	}
+	if k.queues != nil {
+		share := feature{name: shareFeature, highest: shareLevel}
+		if k.queues.Catalog.Available() {
+			share.level = shareLevel
+		}
+		list = append(list, share)
+	}
+	return list
+}
+
+func (k *Listener) addFeatures(resp *kmsg.ApiVersionsResponse) {
 	for _, f := range k.features() {
 		if f.level > 0 {
 			final := kmsg.NewApiVersionsResponseFinalizedFeature()
@@ -30,42 +73,12 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, final)
 			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // a count that only grows
 		}
-		if c.version >= zeroFeatureLevelVersion {
+		if f.lowest > 0 || resp.Version >= zeroFeatureLevelVersion {
 			supported := kmsg.NewApiVersionsResponseSupportedFeature()
-			supported.Name, supported.MaxVersion = f.name, f.supported
+			supported.Name, supported.MinVersion, supported.MaxVersion = f.name, f.lowest, f.highest
 			resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 		}
 	}
-	if c.unsupported {
-		resp.ErrorCode = codeUnsupportedVersion
-	} else {
-		resp.ErrorCode = k.validateClient(c.req.(*kmsg.ApiVersionsRequest))
-	}
-	if resp.ErrorCode == codeInvalidRequest {
-		resp.ApiKeys = nil
-	}
-	out.buf = resp.AppendTo(out.buf)
-	return nil
-}
-
-// feature is one of Kafka's versioned features (KIP-584). Its level is 0 while it is not finalized.
-type feature struct {
-	name             string
-	level, supported int16
-}
-
-func (k *Listener) features() (list []feature) {
-	if k.transactions != nil {
-		list = append(list, feature{transactionName, transactionLevel, transactionLevel})
-	}
-	if k.queues != nil {
-		share := feature{name: shareFeature, supported: shareLevel}
-		if k.queues.Catalog.Available() {
-			share.level = shareLevel
-		}
-		list = append(list, share)
-	}
-	return list
 }
 
 // validateClient checks the client's software name and version, and that the client has reached

@@ -95,6 +95,8 @@ func TestUpdateFeatures(t *testing.T) {
 		{"transaction.version", 0, 2, kerr.InvalidUpdateVersion},
 		{"transaction.version", 2, 0, kerr.InvalidUpdateVersion},
 		{"metadata.version", 2, 1, kerr.InvalidUpdateVersion},
+		{"metadata.version", 25, 1, nil},
+		{"kraft.version", 1, 1, kerr.InvalidUpdateVersion},
 	} {
 		req := kmsg.NewPtrUpdateFeaturesRequest()
 		req.Version = 1

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -237,7 +238,7 @@ func dynamicNodeConfigs() []topicconfig.Entry {
 func (k *Listener) nodeConfigs() []configDescription {
 	layers := k.layers()
 	var list []configDescription
-	for _, s := range append(k.limits.settings(), k.currentSettings()...) {
+	for _, s := range slices.Concat(fixedSettings(), k.limits.settings(), k.currentSettings()) {
 		c := describe(s.Name, s.Value, sourceOf(layers, s.Name), s.Type)
 		c.ReadOnly = true
 		if s.Value == "" && s.Type == kmsg.ConfigTypeString {
@@ -266,6 +267,7 @@ func (k *Listener) nodeConfigs() []configDescription {
 		list = append(list, c)
 		if hours, ok := inHours(e.Name, value); ok {
 			hours.Source, hours.IsDefault = c.Source, c.IsDefault
+			addSynonym(&hours, hours.Name, *hours.Value, hours.Source)
 			list = append(list, hours)
 		}
 	}
@@ -286,6 +288,15 @@ func inHours(name, value string) (configDescription, bool) {
 	c := describe(older, strconv.FormatInt(ms, 10), kmsg.ConfigSourceDefaultConfig, kmsg.ConfigTypeInt)
 	c.ReadOnly = true
 	return c, true
+}
+
+// fixedSettings returns the broker configs from which tools learn what a cluster can do.
+func fixedSettings() []Setting {
+	return []Setting{
+		{Name: "delete.topic.enable", Value: "true", Type: kmsg.ConfigTypeBoolean},
+		{Name: "group.consumer.assignors", Value: strings.Join(group.ServerAssignors(), ","), Type: kmsg.ConfigTypeList},
+		{Name: "inter.broker.protocol.version", Value: metadataRelease, Type: kmsg.ConfigTypeString},
+	}
 }
 
 // settings returns the limits that correspond to Kafka broker configs.

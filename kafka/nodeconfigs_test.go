@@ -2,14 +2,18 @@ package kafka_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/chroniklog/chronik/kafka"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 // configOf describes the named config of topic or, if topic is empty, of broker. Broker 0
@@ -162,4 +166,29 @@ func TestDefaultsOfTopics(t *testing.T) {
 		}
 	}
 	check(1048588, kmsg.ConfigSourceDefaultConfig)
+}
+
+// Kafbat UI offers quotas if it finds a release of 2.6 or later. It offers to edit ACLs if it finds 2.3 or later,
+// can list the ACLs, and has the Alter permission among the cluster's authorized operations.
+func TestToolsFindTheBrokerVersion(t *testing.T) {
+	t.Parallel()
+	b := startWith(t, guarded(newGuard(
+		allow(auth.Alter, auth.Cluster, ""), allow(auth.DescribeConfigs, auth.Cluster, ""))))
+	client := b.client(t, kgo.SASL(plain.Auth{User: "alice", Pass: "alice-pw"}.AsMechanism()))
+	ctx := within(t, 10*time.Second)
+
+	c, _ := configOf(t, kadm.NewClient(client), 1, "", "inter.broker.protocol.version")
+	if c.MaybeValue() != "4.0-IV3" {
+		t.Errorf("inter.broker.protocol.version is %q", c.MaybeValue())
+	}
+	versions, err := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"}).RequestWith(ctx, client)
+	if err != nil || !slices.ContainsFunc(versions.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
+		return f.Name == "metadata.version" && f.MaxVersionLevel == 25
+	}) {
+		t.Errorf("metadata.version is not that of Kafka 4.0: %+v, %v", versions, err)
+	}
+	cluster, err := (&kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true, EndpointType: 1}).RequestWith(ctx, client)
+	if err != nil || cluster.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) == 0 {
+		t.Errorf("Alter is not an authorized operation: %+v, %v", cluster, err)
+	}
 }

@@ -338,7 +338,7 @@ func TestShareVersionIsFinalizedAfterTheUpgrade(t *testing.T) {
 		finalized := slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 			return f.Name == "share.version" && f.MaxVersionLevel == 1
 		})
-		if finalized != upgraded || len(resp.SupportedFeatures) != 2 || resp.FinalizedFeaturesEpoch <= epoch {
+		if finalized != upgraded || len(resp.SupportedFeatures) != 3 || resp.FinalizedFeaturesEpoch <= epoch {
 			t.Errorf("upgraded %v: supported %+v, finalized %+v", upgraded, resp.SupportedFeatures, resp.FinalizedFeatures)
 		}
 		epoch = resp.FinalizedFeaturesEpoch

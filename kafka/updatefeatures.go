@@ -35,18 +35,19 @@ func (k *Listener) updateFeatures(_ context.Context, call *call, req *kmsg.Updat
 }
 
 func (k *Listener) checkFeatureUpdate(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
-	switch {
-	case u.UpgradeType < featureUpgrade || u.UpgradeType > featureUnsafeDowngrade:
+	if u.UpgradeType < featureUpgrade || u.UpgradeType > featureUnsafeDowngrade {
 		return fmt.Errorf("unknown upgrade type %d", u.UpgradeType)
-	case u.Feature == shareFeature && k.queues != nil:
-		if u.MaxVersionLevel != shareLevel || !k.queues.Catalog.Available() {
-			return fmt.Errorf("%s becomes %d when all nodes are upgraded, and can't be set", shareFeature, shareLevel)
-		}
-	case u.Feature != transactionName || k.transactions == nil:
-		return fmt.Errorf("feature %.128q is not supported: Chronik enables its features when all nodes are upgraded", u.Feature)
-	case u.MaxVersionLevel != transactionLevel:
-		return fmt.Errorf("%s is always %d and can't be set to %d; older clients work with it", transactionName, transactionLevel,
-			u.MaxVersionLevel)
 	}
-	return nil
+	for _, f := range k.features() {
+		switch {
+		case f.name != u.Feature:
+		case f.level == 0:
+			return fmt.Errorf("%s becomes %d when all nodes are upgraded, and can't be set", f.name, f.highest)
+		case f.level != u.MaxVersionLevel:
+			return fmt.Errorf("%s is always %d and can't be set to %d; older clients work with it", f.name, f.level, u.MaxVersionLevel)
+		default:
+			return nil
+		}
+	}
+	return fmt.Errorf("feature %.128q is not supported: Chronik enables its features when all nodes are upgraded", u.Feature)
 }

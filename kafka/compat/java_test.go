@@ -168,6 +168,7 @@ var javaSteps = []javaStep{
 		[]string{`^Completed updating config for topic jt`}},
 	{"broker configs", ".kafka.admin.ConfigCommand", "--entity-type brokers --entity-name 2 --describe --all", "",
 		[]string{`node\.id=2 `}},
+	{"features", "FeatureCommand", "describe", "", []string{`metadata\.version.*FinalizedVersionLevel: 4\.0-IV3`}},
 	{"defaults of brokers", ".kafka.admin.ConfigCommand",
 		"--entity-type brokers --entity-default --alter --add-config log.retention.ms=86400000", "",
 		[]string{`^Completed updating default config for brokers`}},

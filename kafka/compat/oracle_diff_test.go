@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"bufio"
 	"encoding/hex"
 	"fmt"
 	"os"
@@ -166,33 +165,55 @@ func within(p string, kafka, chronik map[string]string) bool {
 // pattern for the request, one for the path, and the reason.
 type known struct {
 	what, path, reason string
-	used               bool
+	// onlyAbsent restricts it to a config that Chronik does not list.
+	onlyAbsent bool
+	used       bool
 }
 
 func readKnown(t *testing.T) (list []*known) {
 	t.Helper()
-	f, err := os.Open("testdata/oracle.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	for sc := bufio.NewScanner(f); sc.Scan(); {
-		line := strings.TrimSpace(sc.Text())
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
-		pattern, reason, ok := strings.Cut(line, " # ")
-		what, at, both := strings.Cut(strings.TrimSpace(pattern), " | ")
-		if !ok || !both {
-			t.Fatalf("testdata/oracle.txt: %q is not REQUEST | PATH # REASON", line)
+	for pattern, reason := range readReasons(t, "testdata/oracle.txt") {
+		what, at, both := strings.Cut(pattern, " | ")
+		if !both {
+			t.Fatalf("testdata/oracle.txt: %q is not REQUEST | PATH", pattern)
 		}
 		list = append(list, &known{what: strings.TrimSpace(what), path: strings.TrimSpace(at), reason: reason})
+	}
+	for names, reason := range readReasons(t, "testdata/absent-broker-configs.txt") {
+		for _, name := range strings.Fields(names) {
+			list = append(list, &known{
+				what: "DescribeConfigs of BROKER 1 *", path: "Resources[1].Configs[" + name + "]", reason: reason, onlyAbsent: true,
+			})
+		}
 	}
 	return list
 }
 
+// readReasons reads lines of the form PATTERN # REASON, and returns the reasons by pattern.
+func readReasons(t *testing.T, file string) map[string]string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	noError(t, err)
+	reasons := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		pattern, reason, ok := strings.Cut(line, " # ")
+		if !ok {
+			t.Fatalf("%s: %q has no reason", file, line)
+		}
+		reasons[pattern] = reason
+	}
+	return reasons
+}
+
 // matches tells whether the list knows a difference.
 func (k *known) matches(d *difference) bool {
+	if k.onlyAbsent && (d.chronik != "absent" || strings.Contains(d.path, "Synonyms")) {
+		return false
+	}
 	return glob(k.what, d.what) && glob(k.path, d.path)
 }
 

@@ -87,7 +87,7 @@ func (o *oracle) report() {
 	}
 	for _, k := range o.known {
 		if !k.used && o.secured == strings.HasPrefix(k.what, securedPrefix) {
-			o.t.Errorf("testdata/oracle.txt lists in vain: %s | %s", k.what, k.path)
+			o.t.Errorf("testdata lists a difference that does not occur: %s | %s", k.what, k.path)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (n *Node) KafkaAddrs() (list []string) {
 
 // kafkaSettings are the node's settings that Kafka has a name for, by name.
 func (n *Node) kafkaSettings() []kafka.Setting {
-	c := &n.cfg
+	c, defaults := &n.cfg, config.Default()
 	list := func(name, value string, set bool) kafka.Setting {
 		return kafka.Setting{Name: name, Value: value, Type: kmsg.ConfigTypeList, Set: set}
 	}
@@ -126,11 +126,16 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		},
 		number("broker.id", int64(c.NodeID), true),
 		{Name: "broker.rack", Value: c.RackName(), Type: kmsg.ConfigTypeString, Set: c.RackName() != ""},
+		number("group.initial.rebalance.delay.ms", c.GroupInitialDelay.Milliseconds(), c.GroupInitialDelay != defaults.GroupInitialDelay),
 		number("group.max.session.timeout.ms", maxSession.Milliseconds(), maxSession != group.DefaultMaxSession),
 		number("group.min.session.timeout.ms", minSession.Milliseconds(), minSession != group.DefaultMinSession),
 		list("listeners", strings.Join(listeners, ","), true),
 		list("log.dirs", strings.TrimSuffix(c.DataDir, "/"), true),
-		number("max.connections", int64(c.MaxConnections), c.MaxConnections != config.Default().MaxConnections),
+		{
+			Name: "log.retention.check.interval.ms", Value: strconv.FormatInt(c.RetentionCheckInterval.Milliseconds(), 10),
+			Type: kmsg.ConfigTypeLong, Set: c.RetentionCheckInterval != defaults.RetentionCheckInterval,
+		},
+		number("max.connections", int64(c.MaxConnections), c.MaxConnections != defaults.MaxConnections),
 		number("node.id", int64(c.NodeID), true),
 		number("num.partitions", int64(c.DefaultPartitions), c.DefaultPartitions > 1),
 		{Name: "replica.selector.class", Value: "org.apache.kafka.common.replica.RackAwareReplicaSelector", Type: kmsg.ConfigTypeString},

@@ -319,8 +319,8 @@ func TestFeaturesOfOlderClients(t *testing.T) {
 	n := Start(t)
 	// All nodes have to be heard once before there are transactions.
 	call(t, n, "POST /v1/transactions", `{"produce":[{"topic":"others","value":""}]}`, jsonType).want(t, 200)
-	features := []string{"transaction.version", "share.version"}
-	for versions, want := range map[*kversion.Versions][]string{kversion.V3_7_0(): nil, kversion.V4_0_0(): features} {
+	features := []string{"metadata.version", "transaction.version", "share.version"}
+	for versions, want := range map[*kversion.Versions][]string{kversion.V3_7_0(): features[:1], kversion.V4_0_0(): features} {
 		cl := kafkaClient(t, []*Node{n}, kgo.MaxVersions(versions))
 		resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl)
 		if err != nil {
