@@ -131,7 +131,7 @@ func (n *Node) checkSameCluster(ctx context.Context) error {
 }
 
 // resumeMembership runs after a restart with an existing log. It completes an unfinished join, or registers
-// the node's new address. A node that was removed from the cluster does not rejoin.
+// the node's new address. For a node that was removed from the cluster, see contactController.
 func (n *Node) resumeMembership() {
 	var present meta.Member
 	fresh := false

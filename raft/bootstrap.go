@@ -41,6 +41,9 @@ type helloResponse struct {
 	// Only the controller sets Voters and Active: the raft ids of all voters and of the recently active ones.
 	Voters []uint64 `json:"voters,omitempty"`
 	Active []uint64 `json:"active,omitempty"`
+	// Applied is the log index of Members. Only a controller that has applied the entries of all earlier
+	// terms sets it. Releases up to 0.4.0 omit it.
+	Applied uint64 `json:"applied,omitempty"`
 }
 
 // duplicateTicks is how long another process with this node's id must stay active before this node gives up.
@@ -95,6 +98,9 @@ func (n *Node) handleHello(g helloRequest) helloResponse {
 	_ = n.runOnLoop(func(c *Core) error {
 		out.Voters = slices.Clone(c.State().Conf.GetVoters())
 		out.Active = slices.Clone(n.membership.active)
+		if st := c.State(); st.Applied.Term == st.Term {
+			out.Applied, out.Members = st.Applied.Index, n.image.Members()
+		}
 		return nil
 	})
 	return out
@@ -194,6 +200,8 @@ func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) 
 	for id, g := range responses {
 		switch {
 		case g.Empty:
+		case n.opts.Rejoin && g.Self.Node == id && g.List == hashPeers(n.opts.Peers):
+			found = true // the peer has the same list, so this node was one of its founders
 		case g.Self.Node != id, len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(m meta.Member) bool {
 			return m.Node == n.opts.NodeID
 		}):
@@ -283,6 +291,9 @@ func (n *Node) ensureMembership() {
 		}
 		err := n.requestJoin()
 		switch {
+		case errors.Is(err, errRemoved), errors.Is(err, errReplaced):
+			n.giveUp(err)
+			return
 		case !errors.Is(err, ErrNodeIDTaken):
 			takenSince = time.Time{}
 		case takenSince.IsZero():
@@ -309,7 +320,8 @@ func (n *Node) ensureMembership() {
 // requestJoin sends a join request to the controller, which it finds through any node that responds.
 func (n *Node) requestJoin() error {
 	a := adminRequest{Op: opEnter, Member: n.self()}
-	if s := n.Status(); s.Leader != 0 {
+	own := n.Status()
+	if own.Leader != 0 {
 		return n.runAtController(n.ctx, a)
 	}
 	request, err := json.Marshal(a)
@@ -326,12 +338,15 @@ func (n *Node) requestJoin() error {
 		}
 		responses = append(responses, g)
 		n.learnMembers(g)
+		if controller, found := n.findController([]helloResponse{g}); found {
+			if err := n.checkRemoved(own, controller); err != nil && !n.mayRejoin(err) {
+				return err
+			}
+		}
 		if i := slices.IndexFunc(g.Members, func(m meta.Member) bool { return m.Node == g.Leader }); i >= 0 {
 			addr = g.Members[i].Addr
 		}
-		ctx, cancel := context.WithTimeout(n.ctx, adminTimeout)
-		_, err = decodeResponse(n.opts.Transport.Call(ctx, addr, append([]byte{methodAdmin}, request...)))
-		cancel()
+		err = n.callAdmin(addr, request)
 		if err == nil {
 			return nil
 		}
@@ -339,6 +354,14 @@ func (n *Node) requestJoin() error {
 	if lost := n.checkStranded(responses); lost != nil {
 		return lost
 	}
+	return err
+}
+
+// callAdmin sends an encoded adminRequest to addr, once.
+func (n *Node) callAdmin(addr string, request []byte) error {
+	ctx, cancel := context.WithTimeout(n.ctx, adminTimeout)
+	defer cancel()
+	_, err := decodeResponse(n.opts.Transport.Call(ctx, addr, append([]byte{methodAdmin}, request...)))
 	return err
 }
 

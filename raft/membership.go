@@ -32,6 +32,8 @@ type membership struct {
 	active []uint64
 	// moved holds the members whose current address differs from the one in the log.
 	moved map[uint64]relocation
+	// newcomer is a controller that the local log does not list yet. Without its address, this node could not catch up.
+	newcomer meta.Member
 	// snapshotFiles names the files of received snapshots, which are deleted once raft has processed them.
 	snapshotFiles []string
 }
@@ -55,7 +57,7 @@ func (m *membership) canDetectInactive() bool {
 func (n *Node) membersChanged() {
 	members, cluster := n.image.Members(), n.image.ClusterID()
 	if n.opts.Transport != nil {
-		n.opts.Transport.SetMembers(n.handshakeClusterID(cluster), n.withCurrentAddrs(members))
+		n.opts.Transport.SetMembers(n.handshakeClusterID(cluster), n.withNewcomer(n.withCurrentAddrs(members)))
 	}
 	n.membersUpdated.signal()
 	id := n.id()

@@ -206,7 +206,7 @@ func (n *Node) Turns() (turns uint64, busy bool) {
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Refused returns a channel that receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster
-// until an operator intervenes. The node then stops trying to join.
+// until an operator intervenes, or another error if it was removed. The node then stops trying to join.
 func (n *Node) Refused() <-chan error { return n.refused }
 
 // Waiting returns the last known reason why the node has not found or joined its cluster, or nil.
@@ -221,7 +221,10 @@ func (n *Node) Waiting() error {
 func (n *Node) giveUp(err error) {
 	n.waiting.Store(&err)
 	n.opts.Logger.Error("the cluster does not let this node in", "error", err)
-	n.refused <- err // never blocks: the channel is buffered and giveUp is called at most once
+	select {
+	case n.refused <- err:
+	default: // an earlier reason has not been received yet
+	}
 }
 
 // Changed returns a channel that is closed at the next controller or term change. Get it before reading Status.

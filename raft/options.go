@@ -43,6 +43,8 @@ type Options struct {
 	Peers map[NodeID]string
 	// Join is the peer address of any member of the running cluster that this node should join.
 	Join string
+	// Rejoin makes a node that was removed join its cluster again when it starts.
+	Rejoin bool
 	// ClusterID, if set, is the existing cluster that this node belongs to. The node then never creates a
 	// cluster, joins a different one or opens the log of a different one.
 	ClusterID string

@@ -83,13 +83,13 @@ func (n *Node) controllerReachable() bool {
 }
 
 // discoverPeers queries the other members whenever no controller is reachable, to learn their new addresses.
-// It reports ErrStranded through Waiting if the quorum is permanently lost.
+// It reports ErrStranded through Waiting if the quorum is permanently lost, and gives up if this node was removed.
 func (n *Node) discoverPeers() {
 	logged := false
 	for n.ctx.Err() == nil {
 		changed := n.leaderChanged.wait()
 		if n.controllerReachable() {
-			if logged {
+			if logged || errors.Is(n.Waiting(), errRemoved) {
 				n.waiting.Store(nil)
 				logged = false
 			}
@@ -102,6 +102,7 @@ func (n *Node) discoverPeers() {
 		if sleep(n.ctx, discoveryInterval); n.controllerReachable() {
 			continue
 		}
+		own := n.Status()
 		var responses []helloResponse
 		for _, addr := range n.contactAddrs() {
 			if g, err := n.queryPeer(n.ctx, addr); err == nil {
@@ -109,6 +110,12 @@ func (n *Node) discoverPeers() {
 			}
 		}
 		n.unreachableLeader.Store(0) // the next failed send sets it again
+		if controller, found := n.findController(responses); found {
+			if err := n.contactController(own, controller); err != nil {
+				n.giveUp(err)
+				return
+			}
+		}
 		err := n.checkStranded(responses)
 		if err == nil {
 			continue

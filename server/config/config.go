@@ -26,6 +26,8 @@ import (
 // valid: start from Default or from a parsed command line.
 type Config struct {
 	File string `name:"config" env:"CHRONIK_CONFIG" type:"path" placeholder:"FILE" help:"YAML configuration file. Its keys are the flag names."`
+	// Defaults lets a container image supply settings that its users can override.
+	Defaults []string `name:"default" sep:"none" placeholder:"NAME=VALUE" help:"Value for a setting that no flag, variable or configuration file sets. Repeatable."`
 
 	Node     `embed:"" group:"Node:"`
 	Cluster  `embed:"" group:"Cluster:"`
@@ -69,6 +71,8 @@ type Cluster struct {
 	Join  string   `name:"join" env:"CHRONIK_JOIN" placeholder:"HOST:PORT" help:"Join a running cluster through the peer address of one of its nodes."`
 
 	ClusterID string `name:"cluster-id" env:"CHRONIK_CLUSTER_ID" placeholder:"ID" help:"ID of the existing cluster that this node belongs to, from \"chronik cluster id\". The node then never creates a new cluster or joins another one, even with an empty data directory. Set it after the cluster's first start."`
+
+	Rejoin bool `name:"rejoin" env:"CHRONIK_REJOIN" help:"If this node was removed from the cluster, join it again as a node without replicas. By default, a removed node exits."`
 }
 
 // Topics is what topics get that do not say otherwise.

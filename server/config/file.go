@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -23,7 +24,7 @@ const maxFileBytes = 1 << 20
 var ErrFile = errors.New("configuration file")
 
 // BeforeResolve loads the file named by --config or CHRONIK_CONFIG, so that it
-// supplies what neither a flag nor the environment has set.
+// supplies what neither a flag nor the environment has set. --default supplies the rest.
 func (c *Config) BeforeResolve(ctx *kong.Context) error {
 	if err := checkBlankFlags(ctx); err != nil {
 		return err
@@ -31,10 +32,6 @@ func (c *Config) BeforeResolve(ctx *kong.Context) error {
 	flags := ctx.Flags()
 	at := slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })
 	if at < 0 {
-		return nil
-	}
-	path, _ := ctx.FlagValue(flags[at]).(string)
-	if path == "" {
 		return nil
 	}
 	var known keys
@@ -45,9 +42,16 @@ func (c *Config) BeforeResolve(ctx *kong.Context) error {
 			}
 		}
 	}
-	values, err := readFile(path, known)
+	values, err := readDefaults(ctx, known)
 	if err != nil {
 		return err
+	}
+	if path, _ := ctx.FlagValue(flags[at]).(string); path != "" {
+		file, err := readFile(path, known)
+		if err != nil {
+			return err
+		}
+		maps.Copy(values, file)
 	}
 	ctx.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
 		value, ok := values[f.Name]
@@ -57,6 +61,28 @@ func (c *Config) BeforeResolve(ctx *kong.Context) error {
 		return value, nil
 	}))
 	return nil
+}
+
+// readDefaults returns the values of --default by flag name.
+func readDefaults(ctx *kong.Context, known keys) (map[string]string, error) {
+	values := map[string]string{}
+	for _, f := range ctx.Flags() {
+		if f.Name != "default" {
+			continue
+		}
+		list, _ := ctx.FlagValue(f).([]string)
+		for _, item := range list {
+			name, value, found := strings.Cut(item, "=")
+			if !found {
+				return nil, invalid("default", "%q is not NAME=VALUE, such as log-format=json", item)
+			}
+			if !slices.Contains(known.names, name) {
+				return nil, invalid("default", "unknown setting %q, did you mean %q?", name, Nearest(name, known.names))
+			}
+			values[name] = value
+		}
+	}
+	return values, nil
 }
 
 // checkBlankFlags rejects a blank --rack or --cluster-id on the command line, which is usually an

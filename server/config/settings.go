@@ -19,7 +19,7 @@ type Setting struct {
 // flags.
 type Settings []Setting
 
-// Settings lists every setting but the file's own name.
+// Settings lists every setting but the sources of settings: the file's name and the defaults.
 func (c *Config) Settings() Settings {
 	return appendSettings(nil, reflect.ValueOf(c).Elem())
 }
@@ -31,7 +31,7 @@ func appendSettings(list Settings, group reflect.Value) Settings {
 			list = appendSettings(list, value)
 			continue
 		}
-		if name := field.Tag.Get("name"); name != "config" {
+		if name := field.Tag.Get("name"); name != "config" && name != "default" {
 			list = append(list, Setting{Name: name, Value: plain(value)})
 		}
 	}

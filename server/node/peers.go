@@ -76,7 +76,7 @@ func (n *Node) openRaft(ctx context.Context) error {
 	n.peers.endpoint.Serve()
 	n.raft, err = raft.Open(ctx, raft.Options{
 		Dir: path.Join(n.dir.path, raftDir), NodeID: n.cfg.NodeID, Logger: logger, Addr: n.peerAddr(),
-		Peers: static, Join: n.cfg.Join, ClusterID: n.expected, Version: meta.CommandVersion(), Transport: transport,
+		Peers: static, Join: n.cfg.Join, Rejoin: n.cfg.Rejoin, ClusterID: n.expected, Version: meta.CommandVersion(), Transport: transport,
 		Now: n.o.Now, OnApply: n.applied, Fatal: n.fail, FS: n.o.MetadataFS, MemTable: n.o.Tuning.MemTable,
 		CompactEvery: n.o.CompactEvery, CompactKeep: n.o.CompactKeep, Metrics: n.metrics.Raft(),
 	})

@@ -11,7 +11,7 @@ import (
 // elsewhere are settings that package config itself obeys: Validate, and the
 // parsing of the lists of peers and listeners.
 var elsewhere = map[string]bool{
-	"insecure": true, "peers": true, "http": true, "http-advertise": true, "kafka": true, "kafka-advertise": true,
+	"default": true, "insecure": true, "peers": true, "http": true, "http-advertise": true, "kafka": true, "kafka-advertise": true,
 }
 
 // TestEverySettingHasAnEffect looks for a use of each field of config.Config

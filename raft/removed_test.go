@@ -1,0 +1,112 @@
+package raft
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// withoutThird returns a cluster whose node 3 was removed while it was down, and its --peers.
+func withoutThird(t *testing.T) (*testCluster, map[NodeID]string) {
+	c := newTestCluster(t, 1, 2, 3)
+	c.static(1, 2, 3)
+	named(t, c.nodes[1].Node, "ours")
+	c.converged()
+	c.stop(3)
+	if err := c.nodes[1].RemoveNode(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	return c, maps.Clone(c.addrs)
+}
+
+func (c *testCluster) isMember(id NodeID) bool {
+	s := c.nodes[c.leader()].Status()
+	return slices.Contains(s.Voters, id) || slices.Contains(s.Learners, id)
+}
+
+func TestRemovedNodeIsRefused(t *testing.T) {
+	for name, moves := range map[string]bool{"same address": false, "new address": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c, _ := withoutThird(t)
+				if moves {
+					c.addrs[3] = "moved:7070"
+				}
+				n := c.mustStart(3, nil, "")
+				wantText(t, refused(t, n), errRemoved, "--rejoin")
+				wantText(t, n.Waiting(), errRemoved)
+				if c.stop(3); c.isMember(3) {
+					t.Error("the removed node is a member again")
+				}
+			})
+		})
+	}
+}
+
+func TestRemovedNodeRejoins(t *testing.T) {
+	for name, prepare := range map[string]func(*testing.T, *testCluster){
+		"old directory": func(*testing.T, *testCluster) {},
+		"empty directory": func(t *testing.T, c *testCluster) {
+			if err := os.RemoveAll(c.nodeDir(3)); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"controller that it never knew": func(t *testing.T, c *testCluster) {
+			c.newAddr(4)
+			waitReady(t, c.mustStart(4, nil, c.addrs[1]).Node)
+			wait.Until(t, "node 4 leads", func() bool { return c.nodes[1].TransferController(t.Context(), 4) == nil })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c, peers := withoutThird(t)
+				prepare(t, c)
+				propose(t, c.nodes[1].Node, register(1))
+				c.tune = func(o *Options) { o.Rejoin = true }
+				n := c.mustStart(3, peers, "")
+				waitReady(t, n.Node)
+				propose(t, n.Node, register(3))
+				if c.converged(); !c.isMember(3) {
+					t.Error("node 3 is no member")
+				}
+			})
+		})
+	}
+}
+
+// Joining would displace the directory that now holds the node's replicas.
+func TestReplacedDirectoryDoesNotRejoin(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, peers := withoutThird(t)
+		c.newAddr(11)
+		waitReady(t, c.startAs(11, 3, nil, c.addrs[1]).Node)
+		c.tune = func(o *Options) { o.Rejoin = true }
+		wantText(t, refused(t, c.mustStart(3, peers, "")), errReplaced, c.addrs[11])
+	})
+}
+
+func TestCheckRemovedNeedsACurrentController(t *testing.T) {
+	n := &Node{opts: Options{NodeID: 3}}
+	n.ident.Store(&identity{cluster: "ours"})
+	member := Status{RaftID: 33, Applied: 10, voters: []uint64{11}}
+	for name, c := range map[string]struct {
+		own        Status
+		controller helloResponse
+		removed    bool
+	}{
+		"removed":           {member, helloResponse{Cluster: "ours", Applied: 10}, true},
+		"listed":            {member, helloResponse{Cluster: "ours", Applied: 10, Members: []meta.Member{{RaftID: 33, Node: 3}}}, false},
+		"controller behind": {member, helloResponse{Cluster: "ours", Applied: 9}, false},
+		"earlier release":   {member, helloResponse{Cluster: "ours"}, false},
+		"another cluster":   {member, helloResponse{Applied: 10}, false},
+		"first join":        {Status{RaftID: 33}, helloResponse{Cluster: "ours", Applied: 10}, false},
+	} {
+		if err := n.checkRemoved(c.own, c.controller); (err != nil) != c.removed {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
