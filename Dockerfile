@@ -12,14 +12,16 @@
 ARG VERSION=0.5.0
 ARG COMMIT=unknown
 
-FROM golang:1.26 AS build
+# Go cross-compiles, so an image for another processor needs no emulator.
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION
 ARG COMMIT
-RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false \
+ARG TARGETARCH
+RUN CGO_ENABLED=0 GOARCH=${TARGETARCH} go build -trimpath -buildvcs=false \
 	-ldflags "-s -w -X main.version=${VERSION} -X 'main.commit=${COMMIT}'" -o /out/rootfs/chronik ./server/chronik \
 	&& mkdir -p /out/rootfs/data /out/rootfs/tmp /out/rootfs/etc/ssl/certs \
 	&& cp /etc/ssl/certs/ca-certificates.crt /out/rootfs/etc/ssl/certs/
@@ -43,6 +45,6 @@ EXPOSE 8080 9092 7070
 HEALTHCHECK --interval=5s --timeout=4s --start-period=30s --retries=3 CMD ["/chronik", "health"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/chronik"]
-# Arguments to "docker run" replace these. "serve --insecure" gives full access to any
-# client that can reach the ports.
-CMD ["serve", "--secret-file", "/data/chronik.secret", "--http-advertise", "127.0.0.1:8080", "--kafka-advertise", "127.0.0.1:9092"]
+# Variables and a configuration file override these defaults, and arguments to "docker run"
+# replace them. "serve --insecure" gives full access to any client that can reach the ports.
+CMD ["serve", "--default", "secret-file=/data/chronik.secret", "--default", "http-advertise=127.0.0.1:8080", "--default", "kafka-advertise=127.0.0.1:9092"]

@@ -32,7 +32,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 .PHONY: bench bench-cluster bench-cloud bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
-.PHONY: version packages image release-image lint-workflows
+.PHONY: version packages image release-image registry-chart lint-workflows
 .PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk
 
 # sources_with returns the packages that have a file named like $(1) with a line that matches $(2).
@@ -241,7 +241,7 @@ cross: ## compile every package for macOS and Windows
 	$(TOOLGC) GOOS=darwin GOARCH=arm64 go build ./...
 	$(TOOLGC) GOOS=windows GOARCH=amd64 go build ./...
 
-helm: ## check the chart, the Compose file and the scripts in deploy/
+helm: ## check the chart, the Compose file and the scripts in deploy/, and install the chart on a local API server (needs micromamba, the Git history)
 	helm=$$(./deploy/tool helm $(TOOL_FLAGS)) && cd deploy/check && CHRONIK_HELM=$$helm $(TEST) -count=1 .
 
 alerts: ## check the alert rules, the Prometheus configuration and the dashboard with promtool
@@ -352,13 +352,18 @@ packages: ## add the chart and the Python and TypeScript packages to dist/ (need
 	api/sdk/typescript/run pack dist
 	@$(CHECKSUMS)
 
-image: ## build the container image chronik:VERSION (needs Docker)
-	docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)' .
+registry-chart: ## package the chart in bin/registry/, with the image repository IMAGE as its default
+	helm=$$(./deploy/tool helm) && HELM=$$helm deploy/release chart '$(IMAGE)' bin/registry
 
-release-image: image ## add the image to dist/, as a file for "docker load" (needs Docker)
+BUILD_IMAGE = docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)'
+
+image: ## build the container image chronik:VERSION (needs Docker)
+	$(BUILD_IMAGE) .
+
+release-image: ## add the arm64 and amd64 images to dist/, as files for "docker load" (needs Docker with BuildKit)
 	@mkdir -p dist
-	set -o pipefail; platform=$$(docker image inspect --format '{{.Os}}-{{.Architecture}}' chronik:$(VERSION)) && \
-	docker save chronik:$(VERSION) | gzip -n >dist/chronik-image-$(VERSION)-$$platform.tar.gz
+	set -o pipefail; for arch in arm64 amd64; do $(BUILD_IMAGE) --platform linux/$$arch . && \
+	docker save chronik:$(VERSION) | gzip -n >dist/chronik-image-$(VERSION)-linux-$$arch.tar.gz || exit 1; done
 	@$(CHECKSUMS)
 
 ##@ Other

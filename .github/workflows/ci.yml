@@ -94,8 +94,8 @@ jobs:
         with:
           persist-credentials: false
 
-      - name: Build the image
-        run: make image
+      - name: Build the images
+        run: make release-image
 
       - name: Check its version
         run: |

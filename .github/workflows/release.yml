@@ -1,4 +1,5 @@
-# Builds a tagged release and attaches its files to a draft. See docs/internals/RELEASING.md.
+# Builds a tagged release, attaches its files to a draft, and pushes the images and the chart.
+# See docs/internals/RELEASING.md.
 name: Release
 
 on:
@@ -33,11 +34,16 @@ jobs:
       - name: Check the copies of the version
         run: make version check-clean
 
-      - name: Build the archives, the packages and the image
-        run: make release packages release-image
+      - name: Build the archives, the packages and the images
+        run: make release packages release-image registry-chart IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
 
-      - name: Check the image
+      - name: Check the images
         run: |
+          for arch in arm64 amd64; do
+            docker load --input dist/chronik-image-*-linux-"$arch".tar.gz
+            docker cp "$(docker create --platform "linux/$arch" "chronik:${GITHUB_REF_NAME#v}"):/chronik" "$RUNNER_TEMP/$arch"
+            go version -m "$RUNNER_TEMP/$arch" | grep "GOARCH=$arch"
+          done
           docker run --rm "chronik:${GITHUB_REF_NAME#v}" version --json |
             jq --exit-status '"v" + .version == env.GITHUB_REF_NAME and (.commit | test("^[0-9a-f]+$"))'
 
@@ -46,11 +52,12 @@ jobs:
           name: release
           path: |
             bin/notes.md
+            bin/registry/
             dist/
           if-no-files-found: error
           retention-days: 7
 
-  # The only job that can write to the repository runs none of its code or dependencies.
+  # The jobs that can write run none of the repository's code or dependencies.
   draft:
     needs: build
     runs-on: ubuntu-24.04
@@ -70,3 +77,33 @@ jobs:
           (cd dist && sha256sum --check SHA256SUMS)
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Chronik ${GITHUB_REF_NAME#v}" \
             --notes-file bin/notes.md dist/*
+
+  push:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+
+      - name: Log in to the registry
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+
+      - name: Push the images, and then the chart that needs them
+        run: |
+          (cd dist && sha256sum --check SHA256SUMS)
+          image=ghcr.io/${GITHUB_REPOSITORY,,} version=${GITHUB_REF_NAME#v}
+          for arch in amd64 arm64; do
+            docker load --input "dist/chronik-image-$version-linux-$arch.tar.gz"
+            docker tag "chronik:$version" "$image:$version-$arch"
+            docker push "$image:$version-$arch"
+          done
+          docker buildx imagetools create --tag "$image:$version" "$image:$version-amd64" "$image:$version-arm64"
+          helm push "bin/registry/chronik-$version.tgz" "oci://$image/charts"

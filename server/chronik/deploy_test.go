@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
@@ -53,7 +54,8 @@ func TestDeployedSettings(t *testing.T) {
 	}
 	// What is other programs', and Docker's own.
 	others := []string{"config", "build-arg", "build", "now", "chown", "from", "interval", "enable-feature", "timeout", "start-period",
-		"retries", "storage", "wait", "replicas", "set", "namespace", "server", "if-not-exists", "reuse-values"}
+		"retries", "storage", "wait", "replicas", "set", "namespace", "server", "if-not-exists", "reuse-values", "platform",
+		"prune", "allow-data-loss", "cascade"}
 	seen := 0
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
@@ -67,13 +69,60 @@ func TestDeployedSettings(t *testing.T) {
 			}
 		}
 		for _, name := range variableText.FindAllString(text, -1) {
-			if seen++; !slices.Contains(variables, name) {
+			if seen++; !slices.Contains(variables, name) && name != "CHRONIK_SERVER" {
 				t.Errorf("%s: there is no variable %s", file, name)
 			}
 		}
 	}
 	if seen < 30 {
 		t.Errorf("only %d settings were found in %v", seen, files)
+	}
+}
+
+// imageCommand returns the image's default arguments.
+func imageCommand(t *testing.T) (command []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../Dockerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, list, _ := strings.Cut(string(text), "\nCMD ")
+	if err := json.Unmarshal([]byte(list), &command); err != nil {
+		t.Fatalf("%q: %v", list, err)
+	}
+	return command
+}
+
+func TestContainerDefaultsYield(t *testing.T) {
+	for name, values := range map[string][]string{ // from the image, the file, the variable and the flag
+		"secret-file":     {"/data/chronik.secret", "/b", "/c", "/d"},
+		"http-advertise":  {"127.0.0.1:8080", "b:1", "c:1", "d:1"},
+		"kafka-advertise": {"127.0.0.1:9092", "b:1", "c:1", "d:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			check := func(want string, flags ...string) {
+				t.Helper()
+				got := must(t, "", slices.Concat([]string{"config", "print"}, imageCommand(t)[1:], flags)...)
+				if !strings.Contains(got, "\n"+name+": "+want+"\n") {
+					t.Errorf("%s is not %s:\n%s", name, want, got)
+				}
+			}
+			check(values[0])
+			file := filepath.Join(t.TempDir(), "chronik.yaml")
+			if err := os.WriteFile(file, []byte(name+": "+values[1]), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("CHRONIK_CONFIG", file)
+			check(values[1])
+			t.Setenv("CHRONIK_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), values[2])
+			check(values[2])
+			check(values[3], "--"+name, values[3])
+		})
+	}
+	for value, want := range map[string]string{"rack": "NAME=VALUE", "rak=a": `did you mean "rack"`, "node-id=x": "integer"} {
+		if got := chronik(t, "", "config", "print", "--default", value); got.code != exitUsage || !strings.Contains(got.err, want) {
+			t.Errorf("--default %s: %+v", value, got)
+		}
 	}
 }
 
@@ -114,7 +163,7 @@ func TestComposeFile(t *testing.T) {
 	}
 	nodes := 0
 	for name, s := range file.Services {
-		if s.Image == "" || len(s.Ports) == 0 && name != "secret" && name != "s3" {
+		if s.Image == "" || len(s.Ports) == 0 && name != "secret" && name != "s3" && name != "apply" {
 			t.Errorf("%s: %+v", name, s)
 		}
 		for _, p := range s.Ports {
@@ -124,7 +173,7 @@ func TestComposeFile(t *testing.T) {
 		}
 		for _, v := range s.Volumes {
 			source, _, _ := strings.Cut(v, ":")
-			if _, ok := file.Volumes[source]; !ok && !strings.HasPrefix(source, "./") {
+			if _, ok := file.Volumes[source]; !ok && !strings.HasPrefix(source, "./") && !strings.HasPrefix(source, "${") {
 				t.Errorf("%s has the volume %s, which is not declared", name, v)
 			}
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"debug/elf"
-	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -76,16 +75,7 @@ func TestImage(t *testing.T) {
 		}
 		return cmd
 	}
-	text, err := os.ReadFile("../../Dockerfile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, list, _ := strings.Cut(string(text), "\nCMD ")
-	var command []string
-	if err := json.Unmarshal([]byte(list), &command); err != nil {
-		t.Fatalf("%q: %v", list, err)
-	}
-	node := inside(command...)
+	node := inside(imageCommand(t)...)
 	var log lockedBuffer
 	node.Stderr = &log
 	if err := node.Start(); err != nil {
