@@ -9,6 +9,11 @@
 #   docker compose -f deploy/compose.yaml cp chronik-1:/secret/ca.crt .
 #   curl --cacert ca.crt -u alice -d hello https://localhost:8081/v1/topics/greetings/records
 #
+# Apply deploy/apply.yaml, or the file or directory in APPLY_PATH. With "--profile apply",
+# "up" does that after the start:
+#
+#   APPLY_PATH="$PWD/resources.yaml" docker compose -f deploy/compose.yaml run --rm apply
+#
 # The nodes back up to the S3 server. Create a restore point now, and show the state:
 #
 #   docker compose -f deploy/compose.yaml exec chronik-1 /chronik storage backup
@@ -103,6 +108,25 @@ services:
               --kafka-advertise, "INTERNAL://chronik-3:9092,EXTERNAL://localhost:9093"]
     ports: ["127.0.0.1:8083:8081", "127.0.0.1:9093:9094"]
     volumes: ["data-3:/data", "secret:/secret:ro"]
+  apply:
+    profiles: [apply]
+    image: chronik:local
+    pull_policy: never
+    restart: "no"
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    healthcheck: {disable: true}
+    command: [apply, -f, /apply, --wait, 2m]
+    environment:
+      CHRONIK_SERVER: chronik-1:8080,chronik-2:8080,chronik-3:8080
+      CHRONIK_SECRET_FILE: /secret/chronik.secret
+    volumes: ["${APPLY_PATH:-./apply.yaml}:/apply:ro", "secret:/secret:ro"]
+    depends_on:
+      secret: {condition: service_completed_successfully}
+      chronik-1: {condition: service_started}
+      chronik-2: {condition: service_started}
+      chronik-3: {condition: service_started}
 
   s3:
     image: chrislusf/seaweedfs:4.18

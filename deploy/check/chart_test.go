@@ -13,6 +13,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"sigs.k8s.io/json"
@@ -25,6 +26,9 @@ type chart struct {
 	services []corev1.Service
 	outside  []corev1.Service // of one pod each, for clients outside
 	budgets  []policyv1.PodDisruptionBudget
+	accounts []corev1.ServiceAccount
+	files    []corev1.ConfigMap
+	jobs     []batchv1.Job
 }
 
 func decode[T any](t *testing.T, doc []byte, list *[]T) {
@@ -61,6 +65,12 @@ func render(t *testing.T, dir string, args ...string) (c chart) {
 			decode(t, doc, &c.services)
 		case "PodDisruptionBudget":
 			decode(t, doc, &c.budgets)
+		case "ServiceAccount":
+			decode(t, doc, &c.accounts)
+		case "ConfigMap":
+			decode(t, doc, &c.files)
+		case "Job":
+			decode(t, doc, &c.jobs)
 		default:
 			t.Errorf("nothing checks a %s", k.Kind)
 		}
@@ -99,6 +109,7 @@ func TestChart(t *testing.T) {
 		"secretName=,insecure=true",
 		"insecure=true",
 		"extraSecrets={tls,oidc}",
+		"enabled=true,global.a=b,fullnameOverride=log,podLabels.team=a,replicas=4,external.domain=logs.example.com",
 	} {
 		t.Run(values, func(t *testing.T) {
 			c := render(t, chartDir, "--set", "secretName=chronik,"+values)

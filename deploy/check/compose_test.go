@@ -10,7 +10,7 @@ import (
 
 func composeServices(t *testing.T) types.Services {
 	t.Helper()
-	o, err := cli.NewProjectOptions([]string{"../compose.yaml"})
+	o, err := cli.NewProjectOptions([]string{"../compose.yaml"}, cli.WithProfiles([]string{"*"}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 
 const (
 	chartDir = "../helm/chronik"
-	manual   = "../../docs/operations/DEPLOYMENT.md"
+	manual   = "../../docs/operations/KUBERNETES.md"
 
 	clusterID = "6a82b0e8-d959-4886-97f5-10bdaaf00ac8"
 )
@@ -35,21 +35,31 @@ func output(cmd *exec.Cmd) ([]byte, error) {
 	return bytes.TrimSpace(out), nil
 }
 
-// helm runs the program that CHRONIK_HELM names, or else that of deploy/tool.
+// tool returns the path that deploy/tool prints.
+func tool(t *testing.T, name string) string {
+	t.Helper()
+	found, err := output(exec.CommandContext(t.Context(), "../tool", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(found)
+}
+
+func helmProgram(t *testing.T) string {
+	t.Helper()
+	if program := os.Getenv("CHRONIK_HELM"); program != "" {
+		return program
+	}
+	return tool(t, "helm")
+}
+
+// helm runs a command that needs no cluster.
 func helm(t *testing.T, args ...string) ([]byte, error) {
 	t.Helper()
-	program := os.Getenv("CHRONIK_HELM")
-	if program == "" {
-		found, err := output(exec.CommandContext(t.Context(), "../tool", "helm"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		program = string(found)
-	}
 	if !slices.Contains(args, "--kube-version") {
 		args = append(args, "--kube-version", "1.31.0")
 	}
-	return output(exec.CommandContext(t.Context(), program, args...))
+	return output(exec.CommandContext(t.Context(), helmProgram(t), args...))
 }
 
 func readFile(t *testing.T, name string) []byte {
@@ -102,6 +112,14 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"secretName=s,clusterId=null-id":  "clusterId",
 		"secretName=s,extraSecrets={a,a}": "extraSecrets",
 		"secretName=s,extraSecrets={a/b}": "extraSecrets",
+
+		"secretName=s,enabled=false":                                                 "condition: chronik.enabled",
+		"secretName=s,fullnameOverride=Log":                                          "fullnameOverride",
+		"secretName=s,podLabels.chronik/set=a":                                       "Remove it from podLabels",
+		"secretName=s,serviceAccount.annotations.a=b":                                "serviceAccount.create=true",
+		"secretName=s,apply.file=a,apply.configMap=b":                                "only one",
+		"secretName=s,apply.file.topics=a":                                           "string",
+		`secretName=s,apply.file=a,apply.podLabels.app\.kubernetes\.io/name=chronik`: "Remove it from apply.podLabels",
 	} {
 		if _, err := helm(t, "template", "c", chartDir, "--set", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", values, err, want)
@@ -121,7 +139,7 @@ func TestUpgradeWithReusedValues(t *testing.T) {
 		for _, values := range []string{
 			"insecure=true",
 			"secretName=s,replicas=5,opsPort=9100,external.domain=logs.example.com,extraSecrets={tls}",
-			"insecure=true,racks.list={a,b,c},founders=1,clusterId=" + clusterID,
+			"insecure=true,racks.list={a,b,c},founders=1,apply.file=a,serviceAccount.create=true,clusterId=" + clusterID,
 		} {
 			t.Run(filepath.Base(release)+"/"+values, func(t *testing.T) {
 				args := []string{"--is-upgrade", "--set", values}

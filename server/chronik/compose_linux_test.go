@@ -137,7 +137,14 @@ func TestImagesOfComposeFile(t *testing.T) {
 			}
 		}
 	}
+	c.create("apply", 8)
+	c.share("secret/data", "apply/secret")
+	if out, err := exec.Command("install", "-m", "644", "../../deploy/apply.yaml", filepath.Join(c.roots, "apply/apply")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 	for _, step := range []struct{ in, command, want string }{
+		{"apply", strings.Join(c.file.Services["apply"].Command, " "), "orders"},
+		{"chronik-1", "topic list", "orders"},
 		{"chronik-1", "user create alice --role admin", "user alice created"},
 		{"chronik-2", "topic create greetings", "3 replica(s)"},
 		{"chronik-3", "cluster status --server https://chronik-1:8081", "localhost:8082"}, // as clients outside are told

@@ -12,6 +12,10 @@ secretName: ""
 # After that, this value only permits plaintext, for a network that provides its own TLS.
 insecure: false
 
+# The name of the StatefulSet and the client Service, and the value of the label
+# app.kubernetes.io/instance. It cannot be changed after the installation.
+fullnameOverride: ""  # default: the release's name
+
 image:
   repository: chronik
   tag: ""  # default: the chart's appVersion
@@ -20,7 +24,7 @@ image:
 
 # The number of nodes. Nodes beyond "founders" join the running cluster. To scale down, run
 # "chronik cluster drain N --replicas --wait" for the highest node ID, lower this value,
-# and run "chronik cluster remove N".
+# and run "chronik cluster remove N". Its claim is kept, and a later scale-up reuses it.
 replicas: 3
 
 # The number of nodes that form the initial cluster. Do not change it after the first start.
@@ -48,7 +52,13 @@ env: {}
 #     CHRONIK_OIDC_CLIENT_SECRET_FILE: /secrets/chronik-oidc/client-secret
 extraSecrets: []
 
-# Mount the token of the namespace's default service account and the cluster's CA
+# The pods' service account, such as one with a cloud identity for the object store.
+serviceAccount:
+  create: false
+  name: ""  # default: the StatefulSet's name with "create", otherwise the namespace's default account
+  annotations: {}
+
+# Mount the token of the pods' service account and the cluster's CA
 # certificate at /var/run/secrets/kubernetes.io/serviceaccount. Nodes need them only to
 # accept other pods' service account tokens: see docs/operations/IDENTITY-PROVIDERS.md.
 automountServiceAccountToken: false
@@ -65,6 +75,7 @@ pushAllow: []
 # see docs/operations/MIRRORING.md.
 mirrorAllow: []
 
+# To raise the size later, see docs/operations/KUBERNETES.md#expand-the-volumes.
 storage:
   size: 20Gi
   className: ""  # default: the cluster's
@@ -92,6 +103,7 @@ service:
   type: ClusterIP
   http: 8080
   kafka: 9092
+  annotations: {}
 
 # For clients outside Kubernetes. With a domain, each node gets a second listener and its
 # own LoadBalancer, and advertises POD.DOMAIN, such as chronik-1.logs.example.com. These
@@ -124,6 +136,29 @@ racks:
 
 clusterDomain: cluster.local
 
+podLabels: {}
 podAnnotations: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+
+# Run "chronik apply" in a Job after each installation and upgrade: see docs/guides/APPLY.md.
+apply:
+  # The file as one string, as from --set-file apply.file=resources.yaml.
+  file: ""
+  # Instead of "file": a ConfigMap in this namespace with .yaml or .json files.
+  configMap: ""
+  # Secrets to mount, each at /secrets/NAME, for password_file.
+  secrets: []
+  # Sources of variables for password_env, such as [{secretRef: {name: passwords}}].
+  envFrom: []
+  # The command's --prune and --allow-data-loss.
+  prune: false
+  allowDataLoss: false
+  # How long each of three attempts waits for the cluster, in seconds.
+  wait: 240
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  podLabels: {}
+  podAnnotations: {}

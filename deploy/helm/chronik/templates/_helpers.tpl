@@ -1,10 +1,11 @@
 {{- define "chronik.name" -}}
-{{- .Release.Name | trunc 50 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default (.Release.Name | trunc 50 | trimSuffix "-") -}}
 {{- end -}}
 
+{{- /* The override also tells apart two clusters of one parent chart. */ -}}
 {{- define "chronik.selector" -}}
 app.kubernetes.io/name: chronik
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Values.fullnameOverride | default .Release.Name }}
 {{- end -}}
 
 {{- define "chronik.labels" -}}
@@ -12,6 +13,55 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end -}}
+
+{{- /* Takes the name of a value, the labels in it, and the chart's own labels. */ -}}
+{{- define "chronik.checkLabels" -}}
+{{- range $key, $_ := index . 1 -}}
+{{- if hasKey (last $) $key -}}
+{{- fail (printf "The chart sets the label %s itself. Remove it from %s" $key (first $)) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "chronik.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | default false | ternary (include "chronik.name" .) "") -}}
+{{- end -}}
+
+{{- /* The fields that all pods of the chart share. */ -}}
+{{- define "chronik.pod" -}}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with include "chronik.serviceAccount" . }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "chronik.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 {{- end -}}
 
 {{- define "chronik.domain" -}}
@@ -58,7 +108,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 This fills in the values that an earlier chart lacks; "default" would also replace an explicit 0.
 */ -}}
 {{- define "chronik.defaults" -}}
-{{- include "chronik.setMissing" (list .Values (dict "shutdownDelay" 5 "shutdownHold" 900 "external" dict "zoneSpread" "preferred" "racks" dict)) -}}
+{{- include "chronik.setMissing" (list .Values (dict "shutdownDelay" 5 "shutdownHold" 900 "external" dict "zoneSpread" "preferred" "racks" dict "serviceAccount" dict "apply" dict)) -}}
+{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "512Mi") -}}
+{{- include "chronik.setMissing" (list .Values.apply (dict "wait" 240 "resources" $resources)) -}}
 {{- include "chronik.setMissing" (list .Values.external (dict "http" 8081 "kafka" 9094)) -}}
 {{- end -}}
 

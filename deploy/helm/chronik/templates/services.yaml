@@ -20,6 +20,9 @@ kind: Service
 metadata:
   name: {{ include "chronik.name" . }}
   labels: {{- include "chronik.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "chronik.selector" . | nindent 4 }}

@@ -1,4 +1,7 @@
 {{- include "chronik.defaults" . -}}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled is false, but only a parent chart can disable this one. Add \"condition: chronik.enabled\" to the dependency in its Chart.yaml" }}
+{{- end }}
 {{- if not (or .Values.insecure .Values.secretName) }}
 {{- fail "No secret file is configured. Use --set secretName=NAME to name the Secret that contains it (values.yaml shows how to create one), or --set insecure=true to give full access to any client that can reach the pods" }}
 {{- end }}
@@ -6,6 +9,8 @@
 {{- fail "The first installation needs at least as many replicas as founders, because the founders wait for each other. Raise replicas or lower founders" }}
 {{- end }}
 {{- include "chronik.checkRacks" . }}
+{{- include "chronik.checkLabels" (list "podLabels" .Values.podLabels (set (include "chronik.labels" . | fromYaml) "chronik/set" "")) }}
+{{- include "chronik.checkInstalled" . }}
 {{- $clusterId := .Values.clusterId | default "" | trim }}
 {{- /* Pods are numbered from 1: the number is the node id. Additional nodes form a second set and join the cluster. */}}
 {{- $root := . }}
@@ -40,6 +45,7 @@ spec:
   # Founders wait for each other.
   podManagementPolicy: {{ if .join }}OrderedReady{{ else }}Parallel{{ end }}
   updateStrategy: {type: RollingUpdate}
+  # Delete would destroy the data of a cluster that is scaled to zero, or of a node that was not drained.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels:
@@ -50,22 +56,18 @@ spec:
       labels:
         {{- include "chronik.labels" $root | nindent 8 }}
         chronik/set: {{ .name }}
+        {{- with $root.Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with merge dict $rackFiles ($root.Values.podAnnotations | default dict) }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       automountServiceAccountToken: {{ $root.Values.automountServiceAccountToken | default false }}
-      enableServiceLinks: false
+      {{- include "chronik.pod" $root | nindent 6 }}
       # Covers the shutdown delay, the transfer of leadership and the requests in flight.
       {{- $hold := ternary (int $root.Values.shutdownHold) 0 (hasKey . "join") }}
       terminationGracePeriodSeconds: {{ add (int $root.Values.shutdownTimeout) (int $root.Values.shutdownDelay) $hold 15 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       {{- if ne $root.Values.zoneSpread "none" }}
       # Each set is spread separately, so that the founders, which vote on the metadata, are in different zones.
       topologySpreadConstraints:
@@ -98,19 +100,9 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "chronik.selector" $root | nindent 20 }}
           {{- end }}
-      {{- with $root.Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $root.Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $root.Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
       containers:
         - name: chronik
-          image: "{{ $root.Values.image.repository }}:{{ $root.Values.image.tag | default $root.Chart.AppVersion }}"
-          imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+          {{- include "chronik.container" $root | nindent 10 }}
           args:
             - serve
             {{- if $root.Values.insecure }}
@@ -179,6 +171,10 @@ spec:
             - name: ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             {{- end }}
+            {{- if not (hasKey ($root.Values.env | default dict) "CHRONIK_REJOIN") }}
+            # A scale-down keeps the claim, so the next scale-up starts a removed node on its old data.
+            - {name: CHRONIK_REJOIN, value: "true"}
+            {{- end }}
             {{- range $key, $value := $root.Values.env }}
             - {name: {{ $key }}, value: {{ $value | quote }}}
             {{- end }}
@@ -213,10 +209,6 @@ spec:
           {{- with $root.Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             {{- if $rackFiles }}
