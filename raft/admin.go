@@ -17,6 +17,8 @@ type adminRequest struct {
 	Op     string      `json:"op"` // enter, leave, transfer
 	Member meta.Member `json:"member,omitzero"`
 	Node   NodeID      `json:"node,omitempty"`
+	// WasMember limits opEnter to a change of address, so that it cannot undo a removal.
+	WasMember bool `json:"was_member,omitempty"`
 }
 
 const (
@@ -154,6 +156,12 @@ func (n *Node) proposeChange(c *Core, a adminRequest) (done bool, err error) {
 		return false, nil // an earlier change is still in joint consensus
 	}
 	if a.Op == opEnter {
+		if _, listed := n.image.Member(a.Member.RaftID); a.WasMember && !listed {
+			if st.Applied.Term != st.Term {
+				return false, nil // the entry that added it may not be applied yet
+			}
+			return true, ErrUnknownNode
+		}
 		duplicate, known := n.findDuplicate(a.Member)
 		switch {
 		case !known:

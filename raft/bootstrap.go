@@ -291,9 +291,8 @@ func (n *Node) ensureMembership() {
 		}
 		err := n.requestJoin()
 		switch {
-		case errors.Is(err, errRemoved), errors.Is(err, errReplaced):
-			n.giveUp(err)
-			return
+		case errors.Is(err, ErrUnknownNode):
+			return // the node was removed, which discoverPeers handles
 		case !errors.Is(err, ErrNodeIDTaken):
 			takenSince = time.Time{}
 		case takenSince.IsZero():
@@ -319,8 +318,8 @@ func (n *Node) ensureMembership() {
 
 // requestJoin sends a join request to the controller, which it finds through any node that responds.
 func (n *Node) requestJoin() error {
-	a := adminRequest{Op: opEnter, Member: n.self()}
 	own := n.Status()
+	a := adminRequest{Op: opEnter, Member: n.self(), WasMember: own.wasMember()}
 	if own.Leader != 0 {
 		return n.runAtController(n.ctx, a)
 	}
@@ -338,11 +337,6 @@ func (n *Node) requestJoin() error {
 		}
 		responses = append(responses, g)
 		n.learnMembers(g)
-		if controller, found := n.findController([]helloResponse{g}); found {
-			if err := n.checkRemoved(own, controller); err != nil && !n.mayRejoin(err) {
-				return err
-			}
-		}
 		if i := slices.IndexFunc(g.Members, func(m meta.Member) bool { return m.Node == g.Leader }); i >= 0 {
 			addr = g.Members[i].Addr
 		}

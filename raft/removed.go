@@ -17,6 +17,9 @@ var (
 	errReplaced = errors.New("this data directory was removed from the cluster")
 )
 
+// wasMember reports whether the node has ever been a member. Only members receive entries.
+func (s Status) wasMember() bool { return len(s.voters) > 0 }
+
 // findController returns the controller's own response. It queries the controller if the responses only name it.
 func (n *Node) findController(responses []helloResponse) (helloResponse, bool) {
 	if i := slices.IndexFunc(responses, func(g helloResponse) bool { return len(g.Voters) > 0 }); i >= 0 {
@@ -38,9 +41,8 @@ func (n *Node) findController(responses []helloResponse) (helloResponse, bool) {
 // checkRemoved returns errRemoved or errReplaced if this node has been a member, and the controller no longer
 // lists it. own must be read before the controller was queried, or a join in between would look like a removal.
 func (n *Node) checkRemoved(own Status, controller helloResponse) error {
-	wasMember := len(own.voters) > 0 // only members receive entries
 	current := controller.Applied >= max(own.Applied, 1) && controller.Cluster == n.id().cluster
-	if !wasMember || !current || slices.ContainsFunc(controller.Members, func(m meta.Member) bool { return m.RaftID == own.RaftID }) {
+	if !own.wasMember() || !current || slices.ContainsFunc(controller.Members, func(m meta.Member) bool { return m.RaftID == own.RaftID }) {
 		return nil
 	}
 	if i := slices.IndexFunc(controller.Members, func(m meta.Member) bool { return m.Node == n.opts.NodeID }); i >= 0 {
@@ -72,7 +74,7 @@ func (n *Node) contactController(own Status, controller helloResponse) error {
 	}
 	// The controller may have joined while this node was down.
 	n.runLater(func(*Core) {
-		if _, known := n.image.Member(controller.Self.RaftID); !known && len(own.voters) > 0 {
+		if _, known := n.image.Member(controller.Self.RaftID); !known && own.wasMember() {
 			n.membership.newcomer = controller.Self
 			n.membersChanged()
 		}
