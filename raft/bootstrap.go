@@ -341,8 +341,8 @@ func (n *Node) requestJoin() error {
 			addr = g.Members[i].Addr
 		}
 		err = n.callAdmin(addr, request)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, ErrUnknownNode) {
+			return err
 		}
 	}
 	if lost := n.checkStranded(responses); lost != nil {

@@ -14,6 +14,7 @@ import (
 
 // Message implements Handler.
 func (n *Node) Message(m *pb.Message) {
+	n.heard.Store(true)
 	n.respondDuringWrite(m)
 	select {
 	case n.inbox <- m:

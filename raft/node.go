@@ -40,6 +40,7 @@ type Node struct {
 	status            atomic.Pointer[Status]
 	leaderChanged     broadcast     // signals a new leader or term, or an unreachable leader
 	unreachableLeader atomic.Uint64 // raft id of the leader if sending to it failed
+	heard             atomic.Bool   // a raft message has arrived since discoverPeers last looked
 	membersUpdated    broadcast
 	ready             chan struct{}
 	// refused and waiting say why this node has not joined its cluster; see the methods Refused and Waiting.

@@ -1,10 +1,12 @@
 package raft
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/test/wait"
@@ -20,6 +22,7 @@ func withoutThird(t *testing.T) (*testCluster, map[NodeID]string) {
 	if err := c.nodes[1].RemoveNode(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // the controller's last messages must not reach the node's next process
 	return c, maps.Clone(c.addrs)
 }
 
@@ -76,6 +79,24 @@ func TestRemovedNodeRejoins(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Its broker is unregistered too, so even with Rejoin it must restart first.
+func TestRunningNodeReportsThatItWasRemoved(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, 2, 3)
+		c.static(1, 2, 3)
+		c.newAddr(4)
+		c.tune = func(o *Options) { o.Rejoin = true }
+		learner := c.mustStart(4, nil, c.addrs[1])
+		waitReady(t, learner.Node)
+		if err := c.nodes[1].RemoveNode(t.Context(), 4); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "it reports the removal, and no controller", func() bool {
+			return errors.Is(learner.Waiting(), errRemoved) && learner.Status().Leader == 0
+		})
+	})
 }
 
 // Joining would displace the directory that now holds the node's replicas.

@@ -88,18 +88,24 @@ func (n *Node) discoverPeers() {
 	logged := false
 	for n.ctx.Err() == nil {
 		changed := n.leaderChanged.wait()
-		if n.controllerReachable() {
-			if logged || errors.Is(n.Waiting(), errRemoved) {
-				n.waiting.Store(nil)
-				logged = false
-			}
-			select {
-			case <-changed:
-			case <-n.ctx.Done():
-			}
-			continue
+		reachable := n.controllerReachable()
+		if reachable && (logged || errors.Is(n.Waiting(), errRemoved)) {
+			n.waiting.Store(nil)
+			logged = false
 		}
-		if sleep(n.ctx, discoveryInterval); n.controllerReachable() {
+		if !reachable {
+			changed = nil
+		}
+		n.heard.Store(false)
+		select {
+		case <-changed:
+			continue
+		case <-n.ctx.Done():
+			return
+		case <-time.After(discoveryInterval):
+		}
+		// A node that does not vote never campaigns, so it keeps a controller that has stopped sending to it.
+		if n.controllerReachable() && (n.heard.Load() || n.Status().Controller()) {
 			continue
 		}
 		own := n.Status()
@@ -113,6 +119,7 @@ func (n *Node) discoverPeers() {
 		if controller, found := n.findController(responses); found {
 			if err := n.contactController(own, controller); err != nil {
 				n.giveUp(err)
+				n.Gone(own.leader) // so that the node reports no controller
 				return
 			}
 		}
