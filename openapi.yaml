@@ -4209,7 +4209,8 @@ paths:
       summary: Change a user's password
       description: >-
         Users who change their own password must send `old_password`. If `password` is omitted, a strong password is
-        generated. Sessions created with the old password are revoked.
+        generated. Sessions and signed URLs created with the old password are revoked, unless it is the same as the
+        new one.
       requestBody:
         required: false
         content:
@@ -4218,7 +4219,7 @@ paths:
             example: {}
       responses:
         '200':
-          description: The password was changed.
+          description: The password is set, or with `validate_only` could be set.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NewPassword'}
@@ -6192,6 +6193,9 @@ components:
           type: object
           description: The configs that were set explicitly.
           additionalProperties: {type: string}
+        configs_hidden:
+          type: boolean
+          description: In a list, true if `configs` is empty because the caller lacks DescribeConfigs. Otherwise absent.
         internal: {type: boolean, description: Whether this is an internal topic managed by Chronik.}
         created_at: {type: string, format: date-time}
         effective_configs:
@@ -6831,10 +6835,14 @@ components:
           maxLength: 256
           description: The current password. Required when users change their own.
         password: {type: string, maxLength: 256}
+        validate_only:
+          type: boolean
+          description: If true, only check the request and report `unchanged`. This needs the same permission as a change.
     NewPassword:
       type: object
       properties:
         password: {type: string, description: The generated password. It cannot be retrieved later.}
+        unchanged: {type: boolean, description: True if the user already had this password. Otherwise absent.}
     Grant:
       type: object
       additionalProperties: false

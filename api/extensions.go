@@ -32,6 +32,7 @@ type extensions struct {
 	coordinators coordinatorFinder // if nil, the node that receives a transaction always writes its records
 	jobs         queueJobs         // if nil, the routes of jobs respond with 404
 	contentTypes contentTypeGate   // if nil, a queue's description omits the content type "record"
+	passwords    passwordChanger   // if nil, a password cannot be compared with the current one
 }
 
 type electionPlanner interface {
@@ -76,6 +77,11 @@ type sessionEnder interface {
 	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
 }
 
+type passwordChanger interface {
+	ChangePassword(ctx context.Context, who *auth.Identity, name string, p security.PasswordSpec, validateOnly bool,
+	) (security.PasswordResult, error)
+}
+
 type coordinatorFinder interface{ Coordinates(id string) bool }
 
 type denialCounter interface{ RefusalsDropped() int }
@@ -88,7 +94,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -107,5 +113,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.coordinators, _ = d.Transactions.(coordinatorFinder)
 	e.jobs, _ = d.Queues.(queueJobs)
 	e.contentTypes, _ = d.Queues.(contentTypeGate)
+	e.passwords, _ = d.Security.(passwordChanger)
 	return e
 }

@@ -27,7 +27,10 @@ func (s *Server) ListTopics(
 	list, next, err := s.visibleTopics(who, deref(req.Params.Prefix)).page(after, limit)
 	out := gen.ListTopics200JSONResponse{Topics: make([]gen.Topic, len(list)), NextPageToken: next}
 	for i := range list {
-		out.Topics[i] = topicJSON(s.redactConfigs(who, list[i]))
+		out.Topics[i] = topicJSON(list[i])
+		if !s.maySeeConfigs(who, list[i].Name) {
+			out.Topics[i].Configs, out.Topics[i].ConfigsHidden = map[string]string{}, new(true)
+		}
 	}
 	if deref(req.Params.Stats) {
 		s.addStats(ctx, list, out.Topics)

@@ -74,8 +74,16 @@ func (s *Server) DeleteUser(ctx context.Context, req gen.DeleteUserRequestObject
 // SetPassword implements PUT /v1/users/{user}/password.
 func (s *Server) SetPassword(ctx context.Context, req gen.SetPasswordRequestObject) (gen.SetPasswordResponseObject, error) {
 	body := deref(req.Body)
-	generated, err := s.security.SetPassword(ctx, identityOf(ctx), req.User, security.PasswordSpec{
-		Old: deref(body.OldPassword), New: deref(body.Password),
-	})
-	return gen.SetPassword200JSONResponse{Password: optional(generated)}, err
+	spec := security.PasswordSpec{Old: deref(body.OldPassword), New: deref(body.Password)}
+	var result security.PasswordResult
+	var err error
+	switch {
+	case s.ext.passwords != nil:
+		result, err = s.ext.passwords.ChangePassword(ctx, identityOf(ctx), req.User, spec, deref(body.ValidateOnly))
+	case deref(body.ValidateOnly):
+		err = problem.InvalidField("validate_only", "this node cannot compare passwords")
+	default:
+		result.Generated, err = s.security.SetPassword(ctx, identityOf(ctx), req.User, spec)
+	}
+	return gen.SetPassword200JSONResponse{Password: optional(result.Generated), Unchanged: optional(result.Unchanged)}, err
 }

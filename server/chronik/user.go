@@ -61,6 +61,7 @@ type UserCreateCmd struct {
 	Roles         []string `name:"role" placeholder:"ROLE" help:"Assign a role. The admin role has all permissions. Repeatable."`
 	PasswordStdin bool     `name:"password-stdin" xor:"password" help:"Read a password of at least 12 characters from stdin instead of generating one."`
 	NoPassword    bool     `name:"no-password" xor:"password" help:"Create the user without a password, for use with API tokens."`
+	IfNotExists   bool     `name:"if-not-exists" help:"Succeed if the user already exists. Its password and roles stay as they are, and missing ACLs are added."`
 }
 
 // Help shows examples.
@@ -73,7 +74,8 @@ Examples:
 
     chronik user create alice --role admin --secret-file chronik.secret
     chronik user create billing --consume 'orders*' --group 'billing*'
-    chronik user create shop --produce orders > shop.password`
+    chronik user create shop --produce orders > shop.password
+    chronik user create shop --if-not-exists --password-stdin < shop.password`
 }
 
 // newUser is what programs are told of a new user.
@@ -111,6 +113,9 @@ func (c UserCreateCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	password, err := api.CreateUser(ctx, c.Name, spec)
+	if c.IfNotExists && isCode(err, "user_exists") {
+		return c.keepExisting(ctx, streams, api, rules)
+	}
 	if err != nil {
 		return err
 	}
@@ -150,6 +155,19 @@ func (c UserCreateCmd) Run(ctx context.Context, streams Streams) error {
 	return err
 }
 
+// keepExisting adds the ACLs, because an interrupted run may have created only the user.
+func (c UserCreateCmd) keepExisting(ctx context.Context, streams Streams, api *client.Client, rules []client.ACL) error {
+	u, err := api.User(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(streams.Err, "user %s already exists: its password and roles are unchanged\n", c.Name)
+	if err := addRules(ctx, Streams{Err: streams.Err}, api, rules, false); err != nil || !c.JSON() {
+		return err
+	}
+	return writeJSON(streams.Out, newUser{Name: u.Name, Roles: u.Roles, ACLs: append([]client.ACL{}, rules...)})
+}
+
 // UserAlterCmd changes a user.
 type UserAlterCmd struct {
 	Remote        `embed:""`
@@ -164,7 +182,8 @@ type UserAlterCmd struct {
 // Help shows examples.
 func (UserAlterCmd) Help() string {
 	return `Users can change their own password, and administrators can change any password. A new
-password revokes all sessions created with the old one. API tokens stay valid.
+password revokes all sessions created with the old one. API tokens stay valid. Setting the
+current password again revokes nothing.
 
 Examples:
 
@@ -225,25 +244,29 @@ func (c UserAlterCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
-	made, err := api.SetPassword(ctx, c.Name, password, old)
+	result, err := api.ChangePassword(ctx, c.Name, client.PasswordChange{Password: password, Old: old})
 	if err != nil {
 		return err
 	}
 	private(streams.Out)
 	switch {
 	case c.JSON():
-		err = writeJSON(streams.Out, newPassword{c.Name, made})
-	case made != "":
-		_, err = fmt.Fprintln(streams.Out, made)
+		err = writeJSON(streams.Out, newPassword{c.Name, result})
+	case result.Password != "":
+		_, err = fmt.Fprintln(streams.Out, result.Password)
 	}
-	fmt.Fprintf(streams.Err, "user %s has a new password\n", c.Name)
+	if result.Unchanged {
+		fmt.Fprintf(streams.Err, "user %s already has this password\n", c.Name)
+	} else {
+		fmt.Fprintf(streams.Err, "user %s has a new password\n", c.Name)
+	}
 	return err
 }
 
 // newPassword is what programs are told of a password.
 type newPassword struct {
-	Name     string `json:"name"`
-	Password string `json:"password,omitempty"`
+	Name string `json:"name"`
+	client.PasswordResult
 }
 
 // oldPassword is what users need who change their own.

@@ -218,6 +218,11 @@ func (r *Registry) SetConfig(ctx context.Context, subject string, c RegistryConf
 	return r.call(ctx, http.MethodPut, subjectPath("/config", subject), nil, body, nil)
 }
 
+// DeleteConfig returns a subject to the global configuration.
+func (r *Registry) DeleteConfig(ctx context.Context, subject string) error {
+	return r.call(ctx, http.MethodDelete, subjectPath("/config", subject), nil, nil, nil)
+}
+
 type registryMode struct {
 	Mode string `json:"mode"`
 }

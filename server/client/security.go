@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 )
 
@@ -76,13 +78,26 @@ func (c *Client) SetRoles(ctx context.Context, name string, roles []string) (u U
 // SetPassword gives a user another password; an empty one is made, and told. Who
 // changes his own needs the old one.
 func (c *Client) SetPassword(ctx context.Context, name, password, old string) (string, error) {
-	body := struct {
-		Old      string `json:"old_password,omitempty"`
-		Password string `json:"password,omitempty"`
-	}{old, password}
-	var answer made
-	err := c.Call(ctx, http.MethodPut, Path("users", name, "password"), body, &answer)
-	return answer.Password, err
+	result, err := c.ChangePassword(ctx, name, PasswordChange{Password: password, Old: old})
+	return result.Password, err
+}
+
+// PasswordChange is a request to set a password.
+type PasswordChange struct {
+	Password     string `json:"password,omitempty"`     // empty: one is generated
+	Old          string `json:"old_password,omitempty"` // needed by users who change their own
+	ValidateOnly bool   `json:"validate_only,omitempty"`
+}
+
+// PasswordResult is the response to a PasswordChange.
+type PasswordResult struct {
+	Password  string `json:"password,omitempty"`  // if it was generated
+	Unchanged bool   `json:"unchanged,omitempty"` // the user already had the password
+}
+
+// ChangePassword sets a user's password, or with ValidateOnly compares it with the current one.
+func (c *Client) ChangePassword(ctx context.Context, name string, change PasswordChange) (PasswordResult, error) {
+	return callFor[PasswordResult](ctx, c, http.MethodPut, Path("users", name, "password"), change)
 }
 
 // Users lists all users.
@@ -207,6 +222,13 @@ func (c *Client) DeleteACLs(ctx context.Context, f ACLFilter) ([]ACL, error) {
 	}
 	err := c.Call(ctx, http.MethodDelete, f.path(), nil, &answer)
 	return answer.ACLs, err
+}
+
+// DeleteACL removes exactly one ACL, if it exists.
+func (c *Client) DeleteACL(ctx context.Context, a ACL) error {
+	path := ACLFilter{Principal: a.Principal, Operation: a.Operation, Type: a.Type, Name: a.Name}.path()
+	rest := url.Values{"pattern": {cmp.Or(a.Kind, "literal")}, "host": {cmp.Or(a.Host, "*")}, "deny": {strconv.FormatBool(a.Deny)}}
+	return c.Call(ctx, http.MethodDelete, path+"&"+rest.Encode(), nil, nil)
 }
 
 // Allowed asks whether somebody may do something to one resource.

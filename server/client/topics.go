@@ -15,7 +15,8 @@ type Topic struct {
 	Name              string            `json:"name"`
 	Partitions        int32             `json:"partitions"`
 	ReplicationFactor int16             `json:"replication_factor"`
-	Configs           map[string]string `json:"configs"` // those that were set
+	Configs           map[string]string `json:"configs"`                  // those that were set
+	ConfigsHidden     bool              `json:"configs_hidden,omitempty"` // in a list: the user may not see Configs
 	Internal          bool              `json:"internal"`
 	CreatedAt         time.Time         `json:"created_at"`
 	// EffectiveConfigs is every config with its value, when one topic is

@@ -85,6 +85,9 @@ func (s *Service) insertUser(ctx context.Context, az *changeAuth, u *auth.User) 
 	return s.put(ctx, az, auth.UserSpace, u.Name, u, 0)
 }
 
+// errNothingToStore lets the change of alterUser succeed without a write.
+var errNothingToStore = errors.New("nothing to store")
+
 // alterUser applies change to a stored user. It fails if that user was modified after az.Accounts was read.
 func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, change func(*auth.User) error) error {
 	if az.User(name) == nil {
@@ -98,7 +101,10 @@ func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, ch
 	if version != az.Version(auth.UserSpace, name) {
 		return fmt.Errorf("%w: user %.64q", meta.ErrOvertaken, name)
 	}
-	if err := change(&u); err != nil {
+	switch err := change(&u); {
+	case errors.Is(err, errNothingToStore):
+		return nil
+	case err != nil:
 		return err
 	}
 	return s.put(ctx, az, auth.UserSpace, name, u, version)
@@ -125,8 +131,22 @@ func (s *Service) SetRoles(ctx context.Context, who *auth.Identity, name string,
 // give the Old password, so that a stranger at an unattended session cannot take over the account.
 type PasswordSpec struct{ Old, New string }
 
-// SetPassword changes a user's password and revokes the user's sessions. A generated password is returned.
+// SetPassword is ChangePassword for callers that need only a generated password.
 func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name string, p PasswordSpec) (generated string, err error) {
+	result, err := s.ChangePassword(ctx, who, name, p, false)
+	return result.Generated, err
+}
+
+// PasswordResult is the outcome of ChangePassword.
+type PasswordResult struct {
+	Generated string
+	Unchanged bool // the user already had the password, for every SCRAM mechanism
+}
+
+// ChangePassword sets a user's password. It revokes the user's sessions unless the password stays the same.
+// The passwords are compared only after the caller is authorized, so nobody else can test a guess.
+func (s *Service) ChangePassword(ctx context.Context, who *auth.Identity, name string, p PasswordSpec, validateOnly bool,
+) (result PasswordResult, err error) {
 	err = s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
 		own := az.who.User() == name && az.who.Token == "" && !az.who.External
 		if own && (p.Old != "" || !az.who.Admin()) {
@@ -136,18 +156,43 @@ func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name stri
 		} else if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		return s.alterUser(ctx, az, name, func(u *auth.User) (err error) {
-			if u.Credentials, generated, err = newCredentials(p.New); err != nil {
+		return s.alterUser(ctx, az, name, func(u *auth.User) error {
+			same := p.New != "" && isOnlyPassword(u.Credentials, p.New)
+			result = PasswordResult{Unchanged: same && u.Credentials.SHA256 != nil && u.Credentials.SHA512 != nil}
+			if result.Unchanged {
+				return errNothingToStore
+			}
+			credentials, generated, err := newCredentials(p.New)
+			if err != nil {
 				return err
 			}
-			s.passwordChanged(u)
+			if validateOnly {
+				return errNothingToStore
+			}
+			u.Credentials, result.Generated = credentials, generated
+			if !same { // otherwise the password only gains a SCRAM mechanism
+				s.passwordChanged(u)
+			}
 			return nil
 		})
 	})
 	if err != nil {
-		return "", err
+		return PasswordResult{}, err
 	}
-	return generated, nil
+	return result, nil
+}
+
+// isOnlyPassword reports whether c accepts password and no other. Kafka's tools can set one for each mechanism.
+func isOnlyPassword(c *auth.Credentials, password string) bool {
+	if !c.Prove(password) {
+		return false
+	}
+	for _, m := range []auth.Mechanism{auth.SCRAMSHA256, auth.SCRAMSHA512} {
+		if v := c.Verifier(m); v != nil && !v.Proves(m, password) {
+			return false
+		}
+	}
+	return true
 }
 
 // SetVerifier is like SetVerifiers, but sets the user's SCRAM credential for a single mechanism.

@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -29,7 +30,11 @@ func (s *Service) SetVerifiers(ctx context.Context, who *auth.Identity, name str
 		s.o.Metadata.View(func(img *meta.Image) { latestSupported = format.LatestMechanism.Allowed(img.Version()) })
 		set := func(u *auth.User) error {
 			recent := s.o.Now().Sub(time.UnixMilli(u.ChangedMs)).Abs() < pairWindow
-			u.Credentials = withVerifiers(u.Credentials, changes, recent, latestSupported)
+			next := withVerifiers(u.Credentials, changes, recent, latestSupported)
+			if next != nil && reflect.DeepEqual(next, u.Credentials) { // only a client that keeps its salt is recognized
+				return errNothingToStore
+			}
+			u.Credentials = next
 			s.passwordChanged(u)
 			return nil
 		}

@@ -1211,6 +1211,8 @@ export interface components {
             configs: {
                 [key: string]: string;
             };
+            /** @description In a list, true if `configs` is empty because the caller lacks DescribeConfigs. Otherwise absent. */
+            configs_hidden?: boolean;
             /** @description Whether this is an internal topic managed by Chronik. */
             internal: boolean;
             /** Format: date-time */

@@ -967,6 +967,10 @@ class Topic(TypedDict):
     """
     The configs that were set explicitly.
     """
+    configs_hidden: NotRequired[bool]
+    """
+    In a list, true if `configs` is empty because the caller lacks DescribeConfigs. Otherwise absent.
+    """
     internal: bool
     """
     Whether this is an internal topic managed by Chronik.
