@@ -20,6 +20,7 @@ const (
 	exitFailed   = 1
 	exitUsage    = 2
 	exitConflict = 3
+	exitDrift    = 4
 )
 
 // CLI is the grammar of the command line.
@@ -32,6 +33,8 @@ type CLI struct {
 	Queue       QueueCmd       `cmd:"" help:"Manage work queues, and run a command for each of their records."`
 	Schedule    ScheduleCmd    `cmd:"" help:"Write records at the times of a cron expression."`
 	Schema      SchemaCmd      `cmd:"" help:"Register, check, list, delete and import schemas."`
+	Apply       ApplyCmd       `cmd:"" help:"Make topics, queues, users and other resources match YAML or JSON files."`
+	Export      ExportCmd      `cmd:"" help:"Print the cluster's resources as a file for apply."`
 	Transaction TransactionCmd `cmd:"" help:"List, describe and abort transactions."`
 	Cluster     ClusterCmd     `cmd:"" help:"Show cluster status, drain or remove nodes, spread replicas, back up and restore."`
 	Storage     StorageCmd     `cmd:"" help:"Manage the continuous backup in an object store, such as S3."`
@@ -277,6 +280,9 @@ func complain(streams Streams, err error) int {
 	}
 	if errors.Is(err, errKeyConflict) {
 		return exitConflict
+	}
+	if errors.Is(err, errDrift) {
+		return exitDrift
 	}
 	return exitFailed
 }

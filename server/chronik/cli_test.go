@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 )
 
 // result is what a command line did.
@@ -269,7 +271,7 @@ func TestPlainConfigs(t *testing.T) {
 		"cleanup.policy=compact": "compact", "min.insync.replicas=2k": "2k",
 	} {
 		name, value, _ := strings.Cut(text, "=")
-		if got := plain(name, value); got != want {
+		if got := manifest.ConfigValue(name, value); got != want {
 			t.Errorf("%s is sent as %q, want %q", text, got, want)
 		}
 	}

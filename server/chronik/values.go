@@ -3,13 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/alecthomas/kong"
 
-	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
@@ -55,7 +53,7 @@ func (s *topicSettings) Decode(ctx *kong.DecodeContext) error {
 	if *s == nil {
 		*s = make(topicSettings)
 	}
-	(*s)[name] = plain(name, value)
+	(*s)[name] = manifest.ConfigValue(name, value)
 	return nil
 }
 
@@ -72,24 +70,4 @@ func (s *nonEmpty) Decode(ctx *kong.DecodeContext) error {
 		return errors.New("must not be empty")
 	}
 	return nil
-}
-
-// plain gives a config's value the form that nodes know, a number, where a
-// person wrote 7d or 1GiB. What it doesn't understand the node judges.
-func plain(name, value string) string {
-	if _, err := strconv.ParseInt(value, 10, 64); err == nil {
-		return value
-	}
-	switch {
-	case strings.HasSuffix(name, ".ms"):
-		if d, err := config.ParseSpan(value); err == nil && d >= 0 && d%time.Millisecond == 0 {
-			return strconv.FormatInt(d.Milliseconds(), 10)
-		}
-	case strings.HasSuffix(name, ".bytes"):
-		var size config.Bytes
-		if size.UnmarshalText([]byte(value)) == nil {
-			return strconv.FormatInt(int64(size), 10)
-		}
-	}
-	return value
 }

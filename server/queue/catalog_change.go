@@ -162,7 +162,7 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	if s.Push != nil {
 		s.Push.ContentType = c.storedContentType(ctx, old, s.Push.ContentType)
 	}
-	if err := s.check(name); err != nil {
+	if err := s.Check(name); err != nil {
 		return nil, err
 	}
 	q := &Queue{Name: name}

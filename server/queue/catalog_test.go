@@ -39,7 +39,7 @@ func TestSettingsOutOfRange(t *testing.T) {
 	} {
 		s := Defaults("q")
 		change(&s)
-		if err := s.check("q"); !errors.Is(err, ErrInvalidSettings) || !strings.Contains(err.Error(), want) {
+		if err := s.Check("q"); !errors.Is(err, ErrInvalidSettings) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %q", err, want)
 		}
 	}
@@ -53,10 +53,10 @@ func TestQueueNames(t *testing.T) {
 	}
 	for _, name := range []string{"Aufträge", "a b", strings.Repeat("q", MaxNameBytes)} {
 		s, kafka := Defaults(name), KafkaDefaults()
-		if err := errors.Join(CheckName(name), kafka.check(name)); err != nil {
+		if err := errors.Join(CheckName(name), kafka.Check(name)); err != nil {
 			t.Errorf("%q without dead letters: %v", name, err)
 		}
-		if err := s.check(name); err == nil || !strings.Contains(err.Error(), "set dead_letter_topic") {
+		if err := s.Check(name); err == nil || !strings.Contains(err.Error(), "set dead_letter_topic") {
 			t.Errorf("%q with the default dead-letter topic: %v", name, err)
 		}
 	}

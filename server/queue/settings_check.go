@@ -61,8 +61,8 @@ func (s Settings) clone() Settings {
 	return s
 }
 
-// check applies the rules that need no metadata. Errors use the field names of the HTTP API.
-func (s *Settings) check(name string) error {
+// Check applies the rules that need no metadata. Errors use the field names of the HTTP API.
+func (s *Settings) Check(name string) error {
 	return cmp.Or(
 		s.checkTopics(),
 		s.From.check(),

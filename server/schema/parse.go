@@ -59,17 +59,7 @@ func (p *parser) parse(t Type, source codec.Source, dependencies []dependency) (
 		}
 		source.Imports = append(source.Imports, codec.Import{Name: d.name, Text: definition.Text})
 	}
-	switch t {
-	case Avro:
-		parsed, err = avro.Parse(source)
-	case JSON:
-		parsed, err = jsonschema.Parse(source)
-	case Protobuf:
-		parsed, err = protobuf.Parse(source)
-	default:
-		err = errors.New("unknown schema type")
-	}
-	switch {
+	switch parsed, err = parseSource(t, source); {
 	case errors.Is(err, codec.ErrLimit):
 		return nil, 0, TooLarge.Errorf("Invalid schema of type %s: %.2000s", t, err)
 	case err != nil:
@@ -77,6 +67,18 @@ func (p *parser) parse(t Type, source codec.Source, dependencies []dependency) (
 	}
 	limited := &limitedSchema{Schema: parsed, sourceBytes: size, own: newRecordSlots(1), node: p.recordSlots}
 	return limited, max(size, parsed.MemoryBytes()/memoryPerTextByte), nil
+}
+
+func parseSource(t Type, source codec.Source) (codec.Schema, error) {
+	switch t {
+	case Avro:
+		return avro.Parse(source)
+	case JSON:
+		return jsonschema.Parse(source)
+	case Protobuf:
+		return protobuf.Parse(source)
+	}
+	return nil, errors.New("unknown schema type")
 }
 
 // codec returns a stored schema in parsed form.

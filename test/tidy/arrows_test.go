@@ -103,11 +103,11 @@ var top = map[string][]string{
 	"server/sim":        {},
 	"server/client": {
 		"server/chronik", "test/realrun", "server/backup", "server/internal/backup/continuous",
-		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync",
+		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync", "server/internal/apply/...",
 	},
 	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore", "server/internal/backup/verifier"},
 	"server/loadgen": {"server/chronik"},
-	"server/config":  {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
+	"server/config":  {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/...", "server/internal/apply/manifest"},
 }
 
 // owned are libraries that one package wraps for all others.

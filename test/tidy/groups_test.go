@@ -15,7 +15,7 @@ var levels = [][]string{
 	{"broker"},
 	{"route"},
 	{"mirror", "schedule"},
-	{"backup"},
+	{"backup", "apply"},
 }
 
 // groupOf returns the folder of server/internal that contains a package, or "" for any other package.

@@ -30,6 +30,9 @@ func invalidf(field, format string, args ...any) error {
 	return &schedulespec.SettingError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
+// Normalize is for clients that compare settings with stored ones. It needs no running service.
+func Normalize(set *timetable.Settings) error { return new(Service).normalize(set) }
+
 // normalize checks the settings that do not depend on the topic, and gives them their usual spelling.
 func (s *Service) normalize(set *timetable.Settings) error {
 	set.Cron, set.Timezone = strings.Join(strings.Fields(set.Cron), " "), strings.TrimSpace(set.Timezone)

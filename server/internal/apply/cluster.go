@@ -1,0 +1,248 @@
+// Package apply makes a cluster match a manifest, and exports a cluster as one.
+//
+// Cluster.Read takes a snapshot, NewPlan compares it with the manifest without any I/O, and
+// Cluster.Execute runs the plan's steps in order. Nothing is stored between runs: each step can be
+// repeated, and a new plan after an interruption has just the steps that remain.
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+)
+
+// Cluster sends the requests of a run.
+type Cluster struct {
+	API *client.Client
+	// Retry runs each request or step by calling try one or more times. It retries errors other than a *client.Problem.
+	Retry func(ctx context.Context, try func(context.Context) error) error
+	// Starting makes Read wait until the node is ready and the cluster has enough nodes for the new topics.
+	Starting bool
+}
+
+// State is what a plan depends on. It has only what the caller may see.
+type State struct {
+	Caller client.Login
+	Nodes  int
+	Topics map[string]client.Topic
+	// TopicDefaults has the cluster's default of each config, if the manifest has an existing topic.
+	TopicDefaults map[string]string
+	Queues        map[string]client.Queue
+	// Schedules have their record if the manifest has them too.
+	Schedules map[string]client.Schedule
+	Registry  Registry
+
+	// NoAuthentication means that the cluster cannot have users, ACLs and quotas.
+	NoAuthentication bool
+	Users            map[string]client.User
+	// SamePassword has the result for each user whose password was compared.
+	SamePassword map[string]bool
+	ACLs         []client.ACL
+	Quotas       []client.Quota
+}
+
+// Read returns the state that is needed to plan m.
+func (c *Cluster) Read(ctx context.Context, m *manifest.Manifest, o Options) (*State, error) {
+	if c.Starting {
+		if err := c.Retry(ctx, c.checkReady); err != nil {
+			return nil, err
+		}
+	}
+	listed := m.Listed
+	s, err := c.list(ctx, map[manifest.Kind]bool{
+		manifest.Topics: true, manifest.Queues: true, manifest.Schedules: true, manifest.Schemas: listed[manifest.Schemas],
+		manifest.Users: listed[manifest.Users] || listed[manifest.ACLs], manifest.Quotas: listed[manifest.Quotas],
+		manifest.ACLs: listed[manifest.ACLs] || listed[manifest.Users] && o.Prune,
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, read := range []func(context.Context, *manifest.Manifest, *State) error{
+		c.countNodes, c.readTopicDefaults, c.readRecords, c.findVersions, c.comparePasswords,
+	} {
+		if err := read(ctx, m, s); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (c *Cluster) checkReady(ctx context.Context) error {
+	if err := c.API.Health(ctx, "/readyz"); err != nil {
+		return fmt.Errorf("the cluster is not ready: %v", err) // not wrapped, so that it is retried
+	}
+	return nil
+}
+
+// fetch retries a request that returns a value.
+func fetch[T any](ctx context.Context, c *Cluster, request func(context.Context) (T, error)) (out T, err error) {
+	err = c.Retry(ctx, func(ctx context.Context) (err error) {
+		out, err = request(ctx)
+		return err
+	})
+	return out, err
+}
+
+// list reads the given kinds with their list routes.
+func (c *Cluster) list(ctx context.Context, kinds map[manifest.Kind]bool) (s *State, err error) {
+	s = &State{
+		Topics: map[string]client.Topic{}, Queues: map[string]client.Queue{}, Schedules: map[string]client.Schedule{},
+		Users: map[string]client.User{}, SamePassword: map[string]bool{},
+	}
+	if s.Caller, err = fetch(ctx, c, c.API.WhoAmI); err != nil {
+		return nil, err
+	}
+	for _, kind := range manifest.Kinds() {
+		switch {
+		case !kinds[kind]:
+		case kind == manifest.Schemas:
+			err = c.listSchemas(ctx, &s.Registry)
+		default:
+			err = c.Retry(ctx, func(ctx context.Context) error { return s.list(ctx, c.API, kind) })
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", kind, err)
+		}
+	}
+	return s, nil
+}
+
+func (s *State) list(ctx context.Context, api *client.Client, kind manifest.Kind) (err error) {
+	switch kind {
+	case manifest.Topics:
+		return api.Topics(ctx, "", func(t client.Topic) error { s.Topics[t.Name] = t; return nil })
+	case manifest.Queues:
+		return api.Queues(ctx, "", func(q client.Queue) error { s.Queues[q.Name] = q; return nil })
+	case manifest.Schedules:
+		return api.Schedules(ctx, "", "", func(sc client.Schedule) error { s.Schedules[sc.Name] = sc; return nil })
+	case manifest.Users:
+		var users []client.User
+		users, err = api.Users(ctx)
+		for _, u := range users {
+			s.Users[u.Name] = u
+		}
+	case manifest.ACLs:
+		s.ACLs, err = api.ACLs(ctx, client.ACLFilter{})
+	case manifest.Quotas:
+		s.Quotas, err = api.Quotas(ctx)
+	}
+	if hasCode(err, "not_found") {
+		s.NoAuthentication, err = true, nil
+	}
+	return err
+}
+
+func (c *Cluster) countNodes(ctx context.Context, m *manifest.Manifest, s *State) error {
+	needed := 0
+	for _, t := range m.Topics {
+		if _, exists := s.Topics[t.Name]; !exists {
+			needed = max(needed, int(t.ReplicationFactor))
+		}
+	}
+	if needed == 0 {
+		return nil
+	}
+	return c.Retry(ctx, func(ctx context.Context) error {
+		cluster, err := c.API.Cluster(ctx)
+		if s.Nodes = len(cluster.Nodes); err == nil && c.Starting && s.Nodes < needed {
+			return fmt.Errorf("a topic has replication_factor %d, but the cluster has %d node(s)", needed, s.Nodes)
+		}
+		return err
+	})
+}
+
+// readTopicDefaults describes one topic, because the defaults that decide about data loss are the same for all.
+func (c *Cluster) readTopicDefaults(ctx context.Context, m *manifest.Manifest, s *State) error {
+	for _, want := range m.Topics {
+		if have, ok := s.Topics[want.Name]; !ok || have.Internal || have.ConfigsHidden {
+			continue
+		}
+		t, err := fetch(ctx, c, func(ctx context.Context) (client.Topic, error) { return c.API.Topic(ctx, want.Name) })
+		if err != nil {
+			return fmt.Errorf("describe topic %s: %w", want.Name, err)
+		}
+		s.TopicDefaults = map[string]string{}
+		for _, e := range t.EffectiveConfigs {
+			s.TopicDefaults[e.Name] = e.Default
+		}
+		break
+	}
+	return nil
+}
+
+func (c *Cluster) readRecords(ctx context.Context, m *manifest.Manifest, s *State) error {
+	for _, want := range m.Schedules {
+		if _, ok := s.Schedules[want.Name]; ok {
+			if err := c.readRecord(ctx, s, want.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) readRecord(ctx context.Context, s *State, name string) error {
+	sc, err := fetch(ctx, c, func(ctx context.Context) (client.Schedule, error) { return c.API.Schedule(ctx, name) })
+	if err != nil {
+		return fmt.Errorf("describe schedule %s: %w", name, err)
+	}
+	if sc.Record == nil {
+		return fmt.Errorf("reading the record of schedule %s requires Read on topic %s", name, sc.Topic)
+	}
+	s.Schedules[name] = sc
+	return nil
+}
+
+// comparePasswords needs an administrator, because anybody else could test guesses.
+func (c *Cluster) comparePasswords(ctx context.Context, m *manifest.Manifest, s *State) error {
+	for _, u := range m.Users {
+		if _, exists := s.Users[u.Name]; !exists || !s.callerIsAdmin() || u.Password == nil || u.Password.Value == "" {
+			continue
+		}
+		result, err := fetch(ctx, c, func(ctx context.Context) (client.PasswordResult, error) {
+			result, err := c.API.ChangePassword(ctx, u.Name, client.PasswordChange{Password: u.Password.Value, ValidateOnly: true})
+			if hasCode(err, "unknown_field") {
+				err = errors.New("the node runs an earlier release, which cannot compare passwords: upgrade it first")
+			}
+			return result, err
+		})
+		if err != nil {
+			return u.At.Errorf("compare the password of user %s: %w", u.Name, err)
+		}
+		s.SamePassword[u.Name] = result.Unchanged
+	}
+	return nil
+}
+
+// Execute runs the steps in order, calls done after each, and stops at the first error.
+func (c *Cluster) Execute(ctx context.Context, steps []Step, done func(Step) error) error {
+	for _, step := range steps {
+		if err := c.Retry(ctx, func(ctx context.Context) error { return step.run(ctx, c.API) }); err != nil {
+			if step.at != (manifest.Position{}) {
+				return step.at.Errorf("%s: %w", step.Title(), err)
+			}
+			return fmt.Errorf("%s: %w", step.Title(), err)
+		}
+		if err := done(step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func hasCode(err error, code string) bool {
+	problem, ok := errors.AsType[*client.Problem](err)
+	return ok && problem.Code == code
+}
+
+// unlessMissing lets a deletion be retried after its response was lost.
+func unlessMissing(err error) error {
+	if client.IsStatus(err, http.StatusNotFound) {
+		return nil
+	}
+	return err
+}

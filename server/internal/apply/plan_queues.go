@@ -1,0 +1,227 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// queueEntry omits the URL and the secrets of a webhook.
+func queueEntry(q client.Queue) manifest.Queue {
+	entry := manifest.Queue{Name: q.Name, Paused: q.Paused, Spec: client.QueueSpec{
+		Topics: q.Topics, From: q.From, LockMs: q.LockMs, TimeoutMs: q.TimeoutMs, MaxAgeMs: q.MaxAgeMs, MaxDeliveries: q.MaxDeliveries,
+		MaxLocked: q.MaxLocked, BackoffMs: q.BackoffMs, DeadLetterTopic: *cmp.Or(q.DeadLetterTopic, new("")), Ordering: q.Ordering,
+		Where: q.Where, RateLimit: q.RateLimit,
+	}}
+	if p := q.Push; p != nil {
+		entry.Push = &manifest.Push{
+			Concurrency: p.Concurrency, TimeoutMs: p.TimeoutMs, Decoded: p.Value == client.ValueDecoded,
+			ContentType: cmp.Or(p.ContentType, queue.ContentTypeRecord),
+		}
+	}
+	return entry
+}
+
+func headerNames(p *client.QueuePush) []string { return *cmp.Or(p.HeaderNames, &[]string{}) }
+
+// planQueues plans a queue after those whose dead letters it reads, because they create those topics.
+func (p *planner) planQueues() {
+	writers := map[string][]int{}
+	for i, q := range p.want.Queues {
+		writers[q.Spec.DeadLetterTopic] = append(writers[q.Spec.DeadLetterTopic], i)
+	}
+	finished := map[int]bool{} // false while its writers are visited
+	var visit func(int)
+	visit = func(i int) {
+		q := p.want.Queues[i]
+		if done, started := finished[i]; started {
+			if !done {
+				p.failf(q.At, "other queues would return the dead letters of queue %s to it: change a dead_letter_topic", q.Name)
+			}
+			return
+		}
+		finished[i] = false
+		for _, topic := range q.Spec.Topics {
+			for _, writer := range writers[topic] {
+				visit(writer)
+			}
+		}
+		finished[i] = true
+		p.planQueue(q)
+	}
+	for i := range p.want.Queues {
+		visit(i)
+	}
+}
+
+func (p *planner) planQueue(want manifest.Queue) {
+	have, exists := p.have.Queues[want.Name]
+	before := queueEntry(have)
+	p.checkQueueTopics(before.Spec, want)
+
+	spec := want.Spec
+	spec.Paused, spec.NoDeadLetters = pause(have.Paused, want.Paused), spec.DeadLetterTopic == ""
+	spec.NoTimeout, spec.NoMaxAge = spec.TimeoutMs == 0 && have.TimeoutMs != 0, spec.MaxAgeMs == 0 && have.MaxAgeMs != 0
+	spec.NoWhere, spec.NoRateLimit = spec.Where == "" && have.Where != "", spec.RateLimit == nil && have.RateLimit != nil
+	spec.NoPush = want.Push == nil && have.Push != nil
+
+	after := want
+	after.Paused = p.keepPaused("queue", want.Name, "chronik queue alter --resume", have.Paused, want.Paused)
+	var hook webhookChange
+	if w := want.Push; w != nil {
+		hook = p.planWebhook(have.Push, want)
+		spec.Push = &hook.spec
+		after.Push = &manifest.Push{Concurrency: w.Concurrency, TimeoutMs: w.TimeoutMs, Decoded: w.Decoded, ContentType: w.ContentType}
+		if before.Push != nil { // as in the API, because an endpoint may depend on the type that it has been getting
+			after.Push.ContentType = cmp.Or(w.ContentType, before.Push.ContentType)
+		}
+	} else if spec.NoPush {
+		before.Push, hook.details = nil, []string{"push: removed"}
+	}
+
+	step := Step{Action: Create, Kind: "queue", Name: want.Name, Details: manifest.Differences(nil, after), at: want.At}
+	if exists {
+		step.Action, step.Details, step.Loss = Update, manifest.Differences(before, after), jobLoss(before.Spec, want.Spec)
+	}
+	if step.Details = append(step.Details, hook.details...); len(step.Details) == 0 {
+		if len(hook.resent) == 0 {
+			return
+		}
+		step.Action, spec = Resend, client.QueueSpec{Push: spec.Push}
+	}
+	for _, field := range hook.resent {
+		step.Details = append(step.Details, field+": not compared, because nodes never return it")
+	}
+	step.run = func(ctx context.Context, api *client.Client) error {
+		if !exists {
+			if _, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
+				return err
+			}
+		}
+		_, err := api.AlterQueue(ctx, want.Name, spec)
+		return err
+	}
+	p.add(step)
+}
+
+// checkQueueTopics checks only topics that the queue gains, as a node does.
+func (p *planner) checkQueueTopics(before client.QueueSpec, want manifest.Queue) {
+	for _, topic := range want.Spec.Topics {
+		if !slices.Contains(before.Topics, topic) {
+			p.requireTopic(want.At, topic)
+		}
+	}
+	dead := want.Spec.DeadLetterTopic
+	if dead == "" || dead == before.DeadLetterTopic {
+		return
+	}
+	configs := p.topics[dead]
+	if p.effective(configs).Compact || managedElsewhere(p.have.Topics[dead]) {
+		p.failf(want.At, "topic %s is compacted, internal or mirrored, so it cannot be the dead_letter_topic of queue %s", dead, want.Name)
+	}
+	p.topics[dead] = configs // the queue creates it
+}
+
+func jobLoss(before, after client.QueueSpec) string {
+	var reasons []string
+	for _, topic := range before.Topics {
+		if !slices.Contains(after.Topics, topic) {
+			reasons = append(reasons, "the state of its jobs in topic "+topic+" is deleted")
+		}
+	}
+	if after.MaxAgeMs != 0 && (before.MaxAgeMs == 0 || after.MaxAgeMs < before.MaxAgeMs) {
+		reasons = append(reasons, "jobs older than "+manifest.DurationText(after.MaxAgeMs)+" are skipped")
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// webhookChange is the request for a webhook, and what it does to the URL and the secrets.
+type webhookChange struct {
+	spec    client.PushSpec
+	details []string
+	resent  []string // fields that the queue already has, maybe with another value
+}
+
+func (p *planner) planWebhook(have *client.QueuePush, q manifest.Queue) (c webhookChange) {
+	want, stored := q.Push, cmp.Or(have, &client.QueuePush{})
+	value := func(field string, s *manifest.Secret, kept bool) string {
+		switch {
+		case s == nil:
+			return ""
+		case s.Value == "" && !kept:
+			p.failf(s.At, "queue %s needs %s, but %s is missing", q.Name, field, s.Source())
+		case s.Value == "":
+		case kept:
+			c.resent = append(c.resent, field)
+		default:
+			c.details = append(c.details, field+": set")
+		}
+		return s.Value
+	}
+	c.spec = client.PushSpec{
+		URL: cmp.Or(want.URL.Value, stored.URL), Concurrency: want.Concurrency, TimeoutMs: want.TimeoutMs, ContentType: want.ContentType,
+		NoDecoding: !want.Decoded && stored.Value != "", NoAuthorization: want.Authorization == nil && stored.HasAuthorization,
+	}
+	if want.Decoded {
+		c.spec.Value = client.ValueDecoded
+	}
+	sameURL := have != nil && c.spec.URL == have.URL // another URL discards the authorization and the headers
+	if !sameURL && want.URL.Source() != "" {
+		value("push.url", want.URL, false)
+	} else if !sameURL {
+		withoutQuery, _, _ := strings.Cut(c.spec.URL, "?")
+		c.details = append(c.details, "push.url: set to "+withoutQuery)
+	}
+	c.spec.Authorization = value("push.authorization", want.Authorization, sameURL && stored.HasAuthorization)
+	if c.spec.NoAuthorization {
+		c.details = append(c.details, "push.authorization: removed")
+	}
+	c.spec.Secret = value("push.secret", want.Secret, have != nil)
+	if have == nil && want.Secret == nil {
+		p.notef("queue %s gets a generated signing secret, which is not shown; to verify webhooks, set push.secret_file or push.secret_env", q.Name)
+	}
+	headers := client.PushHeaders{}
+	for _, name := range sortedKeys(want.Headers) {
+		if text := value("push.headers."+name, want.Headers[name], sameURL && slices.Contains(headerNames(stored), name)); text != "" {
+			headers[name] = &text
+		}
+	}
+	for _, name := range headerNames(stored) {
+		if want.Headers[name] == nil {
+			headers[name], c.details = nil, append(c.details, fmt.Sprintf("push.headers.%s: removed", name))
+		}
+	}
+	if len(headers) > 0 {
+		c.spec.Headers = &headers
+	}
+	return c
+}
+
+func (p *planner) extraQueues() []string {
+	return extra(p.have.Queues, p.want.Queues, func(q manifest.Queue) string { return q.Name })
+}
+
+func (p *planner) pruneQueues() {
+	if !p.prunes(manifest.Queues) {
+		return
+	}
+	for _, name := range p.extraQueues() {
+		if len(p.have.Queues[name].Topics) == 0 {
+			p.notef("queue %s is not pruned, because %s", name, noVisibleTopic)
+			continue
+		}
+		p.add(Step{
+			Action: Delete, Kind: "queue", Name: name, Loss: "the state of its jobs is deleted",
+			run: func(ctx context.Context, api *client.Client) error { return unlessMissing(api.DeleteQueue(ctx, name)) },
+		})
+	}
+}
+
+// noVisibleTopic describes a queue that no file can declare. A Kafka client can create one.
+const noVisibleTopic = "it has no topic that this user can see"

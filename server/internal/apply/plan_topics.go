@@ -1,0 +1,185 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// messageLimit is the config that a queue raises in a dead-letter topic that it creates.
+const messageLimit = "max.message.bytes"
+
+// managedElsewhere reports whether a topic belongs to the nodes or to a mirror.
+func managedElsewhere(t client.Topic) bool { return t.Internal || t.Configs[topicconfig.Mirror] != "" }
+
+func topicEntry(t client.Topic) manifest.Topic {
+	return manifest.Topic{TopicSpec: client.TopicSpec{
+		Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, Configs: t.Configs,
+	}}
+}
+
+func (p *planner) planTopics() {
+	for name, t := range p.have.Topics {
+		p.topics[name] = t.Configs
+	}
+	for _, want := range p.want.Topics {
+		have, exists := p.have.Topics[want.Name]
+		want.Configs, want.Unset = p.wantedConfigs(want), nil
+		p.topics[want.Name] = want.Configs
+		switch {
+		case managedElsewhere(have) || !exists && domain.ReservedTopic(want.Name):
+			p.failf(want.At, "topic %s is internal or belongs to a mirror: remove it from the files", want.Name)
+		case have.ConfigsHidden:
+			p.failf(want.At, "comparing topic %s requires DescribeConfigs on it", want.Name)
+		case exists:
+			p.updateTopic(have, want)
+		case int(want.ReplicationFactor) > p.have.Nodes:
+			p.failf(want.At, "topic %s has replication_factor %d, but the cluster has %d node(s)", want.Name, want.ReplicationFactor, p.have.Nodes)
+		default:
+			p.add(Step{
+				Action: Create, Kind: "topic", Name: want.Name, Details: manifest.Differences(nil, want), at: want.At,
+				run: func(ctx context.Context, api *client.Client) error {
+					_, err := api.EnsureTopic(ctx, want.TopicSpec)
+					return err
+				},
+			})
+		}
+	}
+}
+
+// wantedConfigs gives a dead-letter topic the limit that its queue would have given it, unless the
+// file has one. Otherwise the dead letters of large records would be rejected.
+func (p *planner) wantedConfigs(want manifest.Topic) map[string]string {
+	configs, largest := map[string]string{}, strconv.Itoa(topicconfig.MaxMessageBytes)
+	have, exists := p.have.Topics[want.Name]
+	if p.deadLetterTopics[want.Name] && !slices.Contains(want.Unset, messageLimit) && (!exists || have.Configs[messageLimit] == largest) {
+		configs[messageLimit] = largest
+	}
+	maps.Copy(configs, want.Configs)
+	return configs
+}
+
+func (p *planner) updateTopic(have client.Topic, want manifest.Topic) {
+	want.Partitions = cmp.Or(want.Partitions, have.Partitions)
+	if want.Partitions < have.Partitions {
+		p.failf(want.At, "topic %s has %d partitions, and none can be removed: write \"partitions: %[2]d\"", want.Name, have.Partitions)
+	}
+	if want.ReplicationFactor != 0 && want.ReplicationFactor != have.ReplicationFactor {
+		p.failf(want.At, "topic %s has replication_factor %d, which only a reassignment can change: reassign its partitions, "+
+			"or correct or remove the field", want.Name, have.ReplicationFactor)
+	}
+	if !maps.Equal(have.Configs, want.Configs) {
+		p.updateConfigs(have, want)
+	}
+	if want.Partitions <= have.Partitions {
+		return
+	}
+	step := Step{
+		Action: Update, Kind: "topic", Name: want.Name, at: want.At,
+		Details: []string{fmt.Sprintf("partitions: %d -> %d", have.Partitions, want.Partitions)},
+	}
+	compacted := p.effective(want.Configs).Compact
+	if compacted {
+		step.Loss = "keys of the compacted topic move to other partitions, where their current values are not found"
+	}
+	step.run = func(ctx context.Context, api *client.Client) error {
+		t, err := api.Topic(ctx, want.Name) // the response of an earlier attempt may have been lost
+		if err == nil && t.Partitions != want.Partitions {
+			_, err = api.AddPartitions(ctx, want.Name, want.Partitions, compacted)
+		}
+		return err
+	}
+	p.add(step)
+}
+
+func (p *planner) updateConfigs(have client.Topic, want manifest.Topic) {
+	changes := map[string]*string{}
+	for name := range have.Configs {
+		changes[name] = nil
+	}
+	for name, value := range want.Configs {
+		changes[name] = &value
+	}
+	if _, err := topicconfig.Change(have.Configs, changes, int32(have.ReplicationFactor)); err != nil {
+		p.failf(want.At, "topic %s: %w", want.Name, err)
+	}
+	after := topicEntry(have)
+	after.Configs = want.Configs
+	p.add(Step{
+		Action: Update, Kind: "topic", Name: want.Name, Details: manifest.Differences(topicEntry(have), after), at: want.At,
+		Loss: recordLoss(p.effective(have.Configs), p.effective(want.Configs)),
+		run: func(ctx context.Context, api *client.Client) error {
+			_, err := api.AlterTopic(ctx, want.Name, changes)
+			return err
+		},
+	})
+}
+
+func (p *planner) effective(configs map[string]string) topicconfig.Values {
+	all := map[string]string{}
+	maps.Copy(all, p.have.TopicDefaults)
+	maps.Copy(all, configs)
+	values, _ := topicconfig.Parse(all, 0) // what only a newer release can read counts as its default
+	return values
+}
+
+// recordLoss says why a topic would delete records that it keeps now, or returns "".
+func recordLoss(before, after topicconfig.Values) string {
+	lower := func(was, next int64) bool { // a negative limit is none
+		return after.Delete && next >= 0 && (!before.Delete || was < 0 || next < was)
+	}
+	var reasons []string
+	if lower(int64(before.Retention), int64(after.Retention)) {
+		reasons = append(reasons, "records older than "+manifest.DurationText(after.Retention.Milliseconds())+" are deleted")
+	}
+	if lower(before.RetentionBytes, after.RetentionBytes) {
+		reasons = append(reasons, fmt.Sprintf("records beyond %d bytes in a partition are deleted", after.RetentionBytes))
+	}
+	switch {
+	case after.Compact && !before.Compact:
+		reasons = append(reasons, "compaction deletes all but the latest record of each key")
+	case after.Compact && (after.DeleteRetention < before.DeleteRetention || after.MinCompactionLag < before.MinCompactionLag):
+		reasons = append(reasons, "compaction deletes tombstones or replaced records sooner")
+	}
+	if before.Tiering.Enabled && !after.Tiering.Enabled {
+		reasons = append(reasons, "records that are only in the object store are deleted")
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// requireTopic rejects a name that a node might create with default settings, although it is probably a typo.
+func (p *planner) requireTopic(at manifest.Position, name string) {
+	if _, ok := p.topics[name]; !ok && len(p.errs) <= manifest.MaxErrors {
+		p.failf(at, "topic %s is neither in the files nor in the cluster: add it to topics%s", name, manifest.Closest(name, sortedKeys(p.topics)))
+	}
+}
+
+func (p *planner) pruneTopics() {
+	if !p.prunes(manifest.Topics) {
+		return
+	}
+	for _, name := range extra(p.have.Topics, p.want.Topics, func(t manifest.Topic) string { return t.Name }) {
+		switch t := p.have.Topics[name]; {
+		case managedElsewhere(t):
+		case t.ConfigsHidden: // it may belong to a mirror
+			p.notef("topic %s is not pruned, because this user lacks DescribeConfigs on it", name)
+		case p.topicUses[name] == "":
+			delete(p.topics, name)
+			p.add(Step{
+				Action: Delete, Kind: "topic", Name: name, Loss: "all its records are deleted",
+				run: func(ctx context.Context, api *client.Client) error { return unlessMissing(api.DeleteTopic(ctx, name)) },
+			})
+		case !p.deadLetterTopics[name]: // those need no entry
+			p.notef("topic %s is not pruned, because %s", name, p.topicUses[name])
+		}
+	}
+}
