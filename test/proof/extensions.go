@@ -89,6 +89,14 @@ func (j *httpJudge) EndSessionsOf(ctx context.Context, who *auth.Identity, name 
 	return ender.EndSessionsOf(ctx, who, name)
 }
 
+func (j *httpJudge) ChangePassword(ctx context.Context, who *auth.Identity, name string, p security.PasswordSpec, validateOnly bool,
+) (security.PasswordResult, error) {
+	if s, ok := j.Security.(*security.Service); ok {
+		return s.ChangePassword(ctx, who, name, p, validateOnly)
+	}
+	return security.PasswordResult{}, errors.ErrUnsupported
+}
+
 func (j *httpJudge) SigningKeys() [][]byte {
 	if s, ok := j.Security.(*security.Service); ok {
 		return s.SigningKeys()

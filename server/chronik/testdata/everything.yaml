@@ -24,7 +24,7 @@ queues:
     dead_letter_topic: null
     paused: true
     push:
-      url: http://127.0.0.1:9/hook
+      url: http://hook.invalid/hook # tests replace the host
       concurrency: 2
       timeout_ms: 3s
       value: decoded

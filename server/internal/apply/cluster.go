@@ -42,7 +42,9 @@ type State struct {
 	// SamePassword has the result for each user whose password was compared.
 	SamePassword map[string]bool
 	ACLs         []client.ACL
-	Quotas       []client.Quota
+	// MirrorsWithACLs has the names of the mirrors that copy ACLs, if the plan can prune any.
+	MirrorsWithACLs map[string]bool
+	Quotas          []client.Quota
 }
 
 // Read returns the state that is needed to plan m.
@@ -68,6 +70,15 @@ func (c *Cluster) Read(ctx context.Context, m *manifest.Manifest, o Options) (*S
 			return nil, err
 		}
 	}
+	if o.Prune && len(s.ACLs) > 0 {
+		mirrors, err := fetch(ctx, c, func(ctx context.Context) ([]client.Mirror, error) { return c.API.Mirrors(ctx, "") })
+		if err != nil {
+			return nil, fmt.Errorf("list mirrors: %w", err)
+		}
+		for _, mirror := range mirrors {
+			s.MirrorsWithACLs[mirror.Name] = mirror.Settings.ACLs
+		}
+	}
 	return s, nil
 }
 
@@ -91,7 +102,7 @@ func fetch[T any](ctx context.Context, c *Cluster, request func(context.Context)
 func (c *Cluster) list(ctx context.Context, kinds map[manifest.Kind]bool) (s *State, err error) {
 	s = &State{
 		Topics: map[string]client.Topic{}, Queues: map[string]client.Queue{}, Schedules: map[string]client.Schedule{},
-		Users: map[string]client.User{}, SamePassword: map[string]bool{},
+		Users: map[string]client.User{}, SamePassword: map[string]bool{}, MirrorsWithACLs: map[string]bool{},
 	}
 	if s.Caller, err = fetch(ctx, c, c.API.WhoAmI); err != nil {
 		return nil, err

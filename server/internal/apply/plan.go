@@ -62,8 +62,10 @@ type planner struct {
 	errs []error
 	// topics has the configs of each topic that exists after the steps so far.
 	topics map[string]map[string]string
-	// topicUses and principalUses say what still needs a topic or a user, which Prune then keeps.
-	topicUses, principalUses map[string]string
+	// topicUses says what still needs a topic, which Prune then keeps.
+	topicUses map[string]string
+	// prunedUsers is by principal, and false for a caller that the manifest lacks.
+	prunedUsers map[string]bool
 	// deadLetterTopics includes those of queues that the manifest lacks.
 	deadLetterTopics map[string]bool
 	registry         *catalog
@@ -73,12 +75,13 @@ type planner struct {
 func NewPlan(m *manifest.Manifest, s *State, o Options) (*Plan, error) {
 	p := &planner{
 		want: m, have: s, o: o, topics: map[string]map[string]string{}, topicUses: map[string]string{},
-		principalUses: map[string]string{}, deadLetterTopics: map[string]bool{}, registry: newCatalog(&s.Registry),
+		prunedUsers: map[string]bool{}, deadLetterTopics: map[string]bool{}, registry: newCatalog(&s.Registry),
 	}
+	p.findPrunedUsers()
 	p.findUses()
 	p.checkAuthentication()
 
-	// A resource comes after those that it needs, and no user is ever allowed more than before or after.
+	// A resource comes after those that it needs. Deny ACLs are added first and deleted last.
 	p.planSchemas()
 	p.planTopics()
 	p.planQueues()
@@ -134,38 +137,54 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 
 // findUses records what the queues and schedules need that exist after the run.
 func (p *planner) findUses() {
-	useQueue := func(q manifest.Queue) {
+	useTopics := func(q manifest.Queue) {
 		for _, topic := range append([]string{q.Spec.DeadLetterTopic}, q.Spec.Topics...) {
 			p.topicUses[topic] = "queue " + q.Name + " uses it"
 		}
 		p.deadLetterTopics[q.Spec.DeadLetterTopic] = true
-		have := p.have.Queues[q.Name]
-		p.principalUses[have.DeadLetterOwner] = "it owns queue " + q.Name
-		if have.Push != nil {
-			p.principalUses[have.Push.Owner] = "it owns queue " + q.Name
+	}
+	requireOwners := func(resource string, owners ...string) {
+		if owner := p.prunedOwner(owners...); owner != "" {
+			p.errs = append(p.errs, fmt.Errorf("pruning %s would stop %s, which runs with that user's permissions: "+
+				"add one of them to the files", owner, resource))
 		}
 	}
-	useSchedule := func(name, topic string) {
-		p.topicUses[topic] = "schedule " + name + " uses it"
-		p.principalUses[p.have.Schedules[name].Owner] = "it owns schedule " + name
-	}
 	for _, q := range p.want.Queues {
-		useQueue(q)
+		useTopics(q)
 	}
 	for _, s := range p.want.Schedules {
-		useSchedule(s.Name, s.Spec.Topic)
+		p.topicUses[s.Spec.Topic] = "schedule " + s.Name + " uses it"
 	}
 	if !p.prunes(manifest.Queues) {
 		for _, name := range p.extraQueues() {
-			useQueue(queueEntry(p.have.Queues[name]))
+			useTopics(queueEntry(p.have.Queues[name]))
+			requireOwners("queue "+name, queueOwners(p.have.Queues[name])...)
 		}
 	}
 	if !p.prunes(manifest.Schedules) {
 		for _, name := range p.extraSchedules() {
-			useSchedule(name, p.have.Schedules[name].Topic)
+			p.topicUses[p.have.Schedules[name].Topic] = "schedule " + name + " uses it"
+			requireOwners("schedule "+name, p.have.Schedules[name].Owner)
 		}
 	}
-	p.principalUses[p.have.Caller.Principal] = "this command runs as that user"
+}
+
+// prunedOwner returns the first of the principals that the plan deletes, or "".
+func (p *planner) prunedOwner(owners ...string) string {
+	for _, owner := range owners {
+		if p.prunedUsers[owner] {
+			return owner
+		}
+	}
+	return ""
+}
+
+// takeOver returns the detail of an update that makes the caller the owner, if the plan deletes the current one.
+func (p *planner) takeOver(owners ...string) []string {
+	if owner := p.prunedOwner(owners...); owner != "" {
+		return []string{"owner: " + owner + " -> " + p.have.Caller.Principal}
+	}
+	return nil
 }
 
 // keepPaused returns whether a resource is paused after the run. A plan never resumes one, because

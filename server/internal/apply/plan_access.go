@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 func principalOf(user string) string { return "User:" + user }
@@ -153,31 +154,24 @@ func (p *planner) addACLs(deny bool) {
 	}
 }
 
-// pruneAccess deletes a user's ACLs even if the files list no ACLs, because a new user of that name would get them.
-func (p *planner) pruneAccess() {
-	var users []string
-	deleted := map[string]bool{} // by principal; false for a user that is kept
-	if p.prunes(manifest.Users) {
-		for _, name := range extra(p.have.Users, p.want.Users, func(u manifest.User) string { return u.Name }) {
-			use := p.principalUses[principalOf(name)]
-			if deleted[principalOf(name)] = use == ""; use == "" {
-				users = append(users, name)
-			} else {
-				p.notef("user %s and its ACLs are not pruned, because %s", name, use)
-			}
+func (p *planner) findPrunedUsers() {
+	if !p.prunes(manifest.Users) {
+		return
+	}
+	for _, name := range extra(p.have.Users, p.want.Users, func(u manifest.User) string { return u.Name }) {
+		isCaller := principalOf(name) == p.have.Caller.Principal
+		p.prunedUsers[principalOf(name)] = !isCaller
+		if isCaller {
+			p.notef("user %s and its ACLs are not pruned, because this command runs as that user", name)
 		}
 	}
-	wanted := map[client.ACL]bool{}
-	for _, a := range p.want.ACLs {
-		wanted[a.ACL] = true
-	}
+}
+
+func (p *planner) pruneAccess() {
+	acls := p.prunedACLs()
 	deleteACLs := func(deny bool) {
-		for _, a := range sortedACLs(p.have.ACLs) {
-			prune, decided := deleted[a.Principal]
-			if !decided {
-				prune = p.prunes(manifest.ACLs)
-			}
-			if prune && a.Deny == deny && !wanted[a] {
+		for _, a := range acls {
+			if a.Deny == deny {
 				p.add(Step{Action: Delete, Kind: "acl", Name: aclName(a), run: func(ctx context.Context, api *client.Client) error {
 					return api.DeleteACL(ctx, a)
 				}})
@@ -185,12 +179,50 @@ func (p *planner) pruneAccess() {
 		}
 	}
 	deleteACLs(false)
-	for _, name := range users {
-		p.add(Step{Action: Delete, Kind: "user", Name: name, run: func(ctx context.Context, api *client.Client) error {
-			return unlessMissing(api.DeleteUser(ctx, name))
-		}})
+	for _, name := range sortedKeys(p.have.Users) {
+		if p.prunedUsers[principalOf(name)] {
+			p.add(Step{Action: Delete, Kind: "user", Name: name, run: func(ctx context.Context, api *client.Client) error {
+				return unlessMissing(api.DeleteUser(ctx, name))
+			}})
+		}
 	}
 	deleteACLs(true)
+}
+
+// prunedACLs includes those of a pruned user even if the files list no ACLs, because a new user of that name would get them.
+func (p *planner) prunedACLs() (acls []client.ACL) {
+	wanted := map[client.ACL]bool{}
+	for _, a := range p.want.ACLs {
+		wanted[a.ACL] = true
+	}
+	var mirrored []string
+	for name, t := range p.have.Topics {
+		if p.have.MirrorsWithACLs[t.Configs[topicconfig.Mirror]] {
+			mirrored = append(mirrored, name)
+		}
+	}
+	for _, a := range sortedACLs(p.have.ACLs) {
+		prune, decided := p.prunedUsers[a.Principal]
+		if !decided {
+			prune = p.prunes(manifest.ACLs)
+		}
+		switch {
+		case !prune || wanted[a]:
+		case mayBeCopied(a, mirrored):
+			p.notef("the ACL %s is not pruned, because a mirror may have copied it", aclName(a))
+		default:
+			acls = append(acls, a)
+		}
+	}
+	return acls
+}
+
+// mayBeCopied reports whether an ACL is like those that a mirror of the topics copies. The API does not say which they are.
+func mayBeCopied(a client.ACL, topics []string) bool {
+	return slices.ContainsFunc(topics, func(topic string) bool {
+		matches := a.Name == topic || a.Kind == "prefixed" && strings.HasPrefix(topic, a.Name) || a.Name == "*"
+		return a.Type == auth.Group.String() || a.Type == auth.Topic.String() && matches
+	})
 }
 
 func sortedACLs(acls []client.ACL) []client.ACL {

@@ -28,6 +28,10 @@ func queueEntry(q client.Queue) manifest.Queue {
 	return entry
 }
 
+func queueOwners(q client.Queue) []string {
+	return []string{q.DeadLetterOwner, cmp.Or(q.Push, &client.QueuePush{}).Owner}
+}
+
 func headerNames(p *client.QueuePush) []string { return *cmp.Or(p.HeaderNames, &[]string{}) }
 
 // planQueues plans a queue after those whose dead letters it reads, because they create those topics.
@@ -70,6 +74,9 @@ func (p *planner) planQueue(want manifest.Queue) {
 	spec.NoTimeout, spec.NoMaxAge = spec.TimeoutMs == 0 && have.TimeoutMs != 0, spec.MaxAgeMs == 0 && have.MaxAgeMs != 0
 	spec.NoWhere, spec.NoRateLimit = spec.Where == "" && have.Where != "", spec.RateLimit == nil && have.RateLimit != nil
 	spec.NoPush = want.Push == nil && have.Push != nil
+	if spec.Where == have.Where && p.prunedOwner(queueOwners(have)...) == "" {
+		spec.Where = "" // whoever sends a filter becomes its owner, and may be allowed to read fewer schemas
+	}
 
 	after := want
 	after.Paused = p.keepPaused("queue", want.Name, "chronik queue alter --resume", have.Paused, want.Paused)
@@ -88,6 +95,7 @@ func (p *planner) planQueue(want manifest.Queue) {
 	step := Step{Action: Create, Kind: "queue", Name: want.Name, Details: manifest.Differences(nil, after), at: want.At}
 	if exists {
 		step.Action, step.Details, step.Loss = Update, manifest.Differences(before, after), jobLoss(before.Spec, want.Spec)
+		step.Details = append(step.Details, p.takeOver(queueOwners(have)...)...)
 	}
 	if step.Details = append(step.Details, hook.details...); len(step.Details) == 0 {
 		if len(hook.resent) == 0 {

@@ -24,7 +24,7 @@ func (p *planner) planSchedules() {
 		want.Paused = p.keepPaused("schedule", want.Name, "chronik schedule resume", have.Paused, want.Paused)
 		step := Step{Action: Create, Kind: "schedule", Name: want.Name, Details: manifest.Differences(nil, want), at: want.At}
 		if exists {
-			step.Action, step.Details = Update, manifest.Differences(scheduleEntry(have), want)
+			step.Action, step.Details = Update, append(manifest.Differences(scheduleEntry(have), want), p.takeOver(have.Owner)...)
 		}
 		step.run = func(ctx context.Context, api *client.Client) error {
 			_, err := api.PutSchedule(ctx, want.Name, spec)

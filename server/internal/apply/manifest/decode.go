@@ -46,6 +46,11 @@ func decodeDocument(o *object) {
 			o.object(entry, kind.what, kind.read)
 		}
 	}
+	for key := range pairs(o.node) {
+		if strings.HasPrefix(key.Value, "x-") { // a place for anchors
+			o.known = append(o.known, key.Value)
+		}
+	}
 }
 
 func decodeTopic(o *object) {

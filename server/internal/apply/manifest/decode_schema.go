@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -12,6 +11,9 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/schema"
 )
+
+// maxVersions is the limit of the registry.
+const maxVersions = 10_000
 
 // decodeSubject reads an entry with a list of versions, or with the fields of a single one.
 func decodeSubject(o *object) {
@@ -26,14 +28,19 @@ func decodeSubject(o *object) {
 	}
 	s.Name = o.subject()
 	inherited := o.string("schemaType", "")
+	labels := map[int32]bool{}
 	for _, n := range o.list("versions") {
+		if len(s.Versions) == maxVersions {
+			o.failf(n, "a subject can have at most %d versions", maxVersions)
+			break
+		}
 		o.object(n, "a version", func(o *object) {
 			v := decodeVersion(o, inherited)
 			v.Compatibility = o.level()
-			if v.Label != 0 && slices.ContainsFunc(s.Versions, func(other Version) bool { return other.Label == v.Label }) {
+			if v.Label != 0 && labels[v.Label] {
 				o.failf(o.place("version"), "the subject has version %d twice", v.Label)
 			}
-			s.Versions = append(s.Versions, v)
+			s.Versions, labels[v.Label] = append(s.Versions, v), true
 		})
 	}
 	if o.get("versions") == nil {

@@ -65,8 +65,12 @@ func (d *decoder) object(n *yaml.Node, what string, read func(*object)) {
 	}
 	o := &object{decoder: d, node: n, what: what, before: d.failures}
 	read(o)
+	known := map[string]bool{}
+	for _, field := range o.known {
+		known[field] = true
+	}
 	for key := range pairs(n) {
-		if !slices.Contains(o.known, key.Value) && !strings.HasPrefix(key.Value, "x-") && len(d.errs) <= MaxErrors {
+		if !known[key.Value] && len(d.errs) <= MaxErrors {
 			d.failf(key, "%s has no field %.64q%s", what, key.Value, Closest(key.Value, o.known))
 		}
 	}

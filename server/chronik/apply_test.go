@@ -1,0 +1,274 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/apply"
+	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+	"github.com/chroniklog/chronik/server/secret"
+	"github.com/chroniklog/chronik/test/servertest"
+)
+
+const everything = "testdata/everything.yaml"
+
+// withEmptyCluster starts a node, points commands at it with its secret file, and returns that file's flags.
+func withEmptyCluster(t *testing.T, pushAllow ...string) Remote {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "chronik.secret")
+	if err := secret.New(file, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	node := servertest.Start(t, servertest.WithEnforced(), servertest.WithConfig(func(c *config.Config) {
+		c.SecretFile, c.PushAllow = file, pushAllow
+	}))
+	r := Remote{Server: strings.TrimPrefix(node.URL, "http://"), SecretFile: file}
+	t.Setenv("CHRONIK_SERVER", r.Server)
+	t.Setenv("CHRONIK_SECRET_FILE", file)
+	return r
+}
+
+// setSecrets sets or clears the variables that testdata/everything.yaml and its export name.
+func setSecrets(t *testing.T, set bool) {
+	for name, value := range map[string]string{
+		"USER_SHOP_PASSWORD": "canary-password", "QUEUE_HOOKS_AUTHORIZATION": "Bearer canary",
+		"QUEUE_HOOKS_SECRET": "whsec_" + strings.Repeat("canary00", 4), "QUEUE_HOOKS_HEADER_X_API_KEY": "canary-key",
+	} {
+		if !set {
+			value = ""
+		}
+		t.Setenv(name, value)
+	}
+}
+
+// applies runs apply with a manifest on stdin, and checks the exit code and a part of the output.
+func applies(t *testing.T, text string, code int, says string, flags ...string) result {
+	t.Helper()
+	got := chronik(t, text, append([]string{"apply", "-f", "-"}, flags...)...)
+	if all := got.out + got.err; got.code != code || !strings.Contains(all, says) || strings.Contains(all, "canary") {
+		t.Fatalf("apply %v: exit code %d, want %d and %q:\n%s", flags, got.code, code, says, all)
+	}
+	return got
+}
+
+// stepByStep runs only the first step of each plan, and runs it twice as if its response was lost.
+func stepByStep(t *testing.T, r Remote, text string) {
+	t.Helper()
+	ctx, options := t.Context(), apply.Options{Prune: true}
+	m, err := manifest.Load([]string{"-"}, manifest.Environment{Stdin: strings.NewReader(text), Getenv: os.Getenv})
+	if err != nil {
+		t.Fatal(err)
+	}
+	api, err := r.client(ctx, Streams{Err: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	cluster := retrying(api, 0, io.Discard)
+	for left := -1; left != 0; left-- {
+		state, err := cluster.Read(ctx, m, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan, err := apply.NewPlan(m, state, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var steps []apply.Step
+		for _, step := range plan.Steps {
+			if step.Action != apply.Resend {
+				steps = append(steps, step)
+			}
+		}
+		if len(steps) == 0 || left > 0 && len(steps) != left {
+			t.Fatalf("%d steps remain, want %d: %+v", len(steps), left, steps)
+		}
+		left = len(steps)
+		if err := cluster.Execute(ctx, []apply.Step{steps[0], steps[0]}, func(apply.Step) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	applies(t, text, exitOK, "no changes", "--prune", "--dry-run", "--exit-code")
+}
+
+func TestExportAppliesToAnEmptyCluster(t *testing.T) {
+	text, err := os.ReadFile(everything)
+	if err != nil {
+		t.Fatal(err)
+	}
+	endpoint := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(endpoint.Close)
+	hook := endpoint.Listener.Addr().String()
+	withEmptyCluster(t, hook)
+	// A deleted version gives this registry other numbers than an empty one.
+	must(t, `"int"`, "schema", "register", "money", "--type", "avro")
+	must(t, "", "schema", "delete", "money")
+	file := strings.NewReplacer("subject: money, version: 1", "subject: money, version: 2", "hook.invalid", hook).Replace(string(text))
+	applies(t, file, exitFailed, "the variable USER_SHOP_PASSWORD is missing")
+	setSecrets(t, true)
+	before := must(t, "", "export")
+	applies(t, file, exitDrift, "create topic orders", "--dry-run", "--exit-code")
+	if got := must(t, "", "export"); got != before {
+		t.Fatalf("a rejected run or a dry run has changed the cluster:\n%s", got)
+	}
+	applies(t, file, exitOK, "22 created, 3 updated, 0 deleted")
+	applies(t, file, exitOK, "no changes")
+
+	exported := must(t, "", "export")
+	setSecrets(t, false)
+	for _, text := range []string{file, exported, must(t, "", "export", "-o", "json")} {
+		if got := applies(t, text, exitOK, "no changes", "--prune"); got.out != "" || strings.Contains(text, "canary") {
+			t.Errorf("the steps\n%s\nfor\n%s", got.out, text)
+		}
+	}
+
+	empty := withEmptyCluster(t, hook)
+	setSecrets(t, true)
+	stepByStep(t, empty, exported)
+	if got := must(t, "", "export"); got != exported {
+		t.Errorf("the copy exports\n%s\nthe original\n%s", got, exported)
+	}
+
+	// Every optional setting returns to its default.
+	stepByStep(t, empty, `
+topics: [{name: orders, partitions: 3}, {name: checked}]
+queues: [{name: mailers, topics: [orders]}, {name: hooks, topics: [checked], push: {url: "`+endpoint.URL+`/hook"}}]
+schedules: [{name: binary, cron: "@yearly", topic: orders, record: {value: ""}}]
+schemas: [{global: true}, {subject: events-value, schemaType: JSON, schema: '{"description":"<b>","type":"object"}'}]
+users: [{name: shop}]
+acls: [{principal: "User:shop", operation: Write, type: Topic, name: orders}]
+quotas: [{user: shop, limits: {request_rate: 5}}]`)
+	if got := must(t, "", "export", "queues", "schedules"); strings.Count(got, "paused: true") != 2 {
+		t.Errorf("something was resumed:\n%s", got)
+	}
+	nothing := regexp.MustCompile(`(?m)^\w+: \[\]$`).FindAllString(before, -1)
+	applies(t, strings.Join(nothing, "\n"), exitFailed, "--allow-data-loss:\n  delete queue hooks", "--prune")
+	applies(t, strings.Join(nothing, "\n"), exitOK, "delete topic orders", "--prune", "--allow-data-loss")
+	if got := must(t, "", "export"); got != before {
+		t.Errorf("after pruning everything:\n%s", got)
+	}
+}
+
+func TestUnchangedPasswordRevokesNothing(t *testing.T) {
+	r := withEmptyCluster(t)
+	const file = `{topics: [{name: a}], users: [{name: shop, password_env: PASSWORD}, {name: other, password_env: PASSWORD}]}`
+	t.Setenv("PASSWORD", "canary-password")
+	applies(t, file, exitOK, "create user shop")
+	connect := func(credentials client.Credentials) *client.Client {
+		w, err := r.trust(io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.Credentials = credentials
+		api, err := w.client("https://" + r.Server)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(api.Close)
+		return api
+	}
+	shop := connect(client.Basic("shop", "canary-password"))
+	token, _, err := shop.LogIn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	session := connect(client.Bearer(token))
+	for _, name := range []string{"other", "shop"} { // a session must not confirm a guess, even of its own password
+		result, err := session.ChangePassword(t.Context(), name, client.PasswordChange{Password: "canary-password", ValidateOnly: true})
+		if err == nil || result.Unchanged {
+			t.Errorf("comparing the password of %s: %+v, %v", name, result, err)
+		}
+	}
+
+	applies(t, file, exitOK, "no changes")
+	refused(t, "user_exists", "user", "create", "shop")
+	if got := must(t, "", "user", "create", "shop", "--if-not-exists", "--consume", "a"); got != "" {
+		t.Errorf("printed %q", got)
+	}
+	must(t, "", "acl", "check", "shop", "read", "topic:a")
+	if got := chronik(t, "canary-password", "user", "alter", "shop", "--password-stdin"); !strings.Contains(got.err, "already has this password") {
+		t.Errorf("%+v", got)
+	}
+	t.Setenv("PASSWORD", "canary-password-2")
+	applies(t, file, exitDrift, "update user shop\n  password: changed", "--dry-run", "--exit-code")
+	if _, err := session.WhoAmI(t.Context()); err != nil {
+		t.Fatalf("the session was revoked: %v", err)
+	}
+	applies(t, `topics: [{name: a}]`, exitFailed, "requires DescribeConfigs", "--token-file", writeTemp(t, token))
+
+	applies(t, file, exitOK, "2 updated")
+	if _, err := session.WhoAmI(t.Context()); !client.IsStatus(err, http.StatusUnauthorized) {
+		t.Errorf("after a new password: %v", err)
+	}
+}
+
+func TestApplyWithoutAuthentication(t *testing.T) {
+	withNode(t)
+	applies(t, "topics: [{name: a, configs: {retention.ms: 30d}}]\nusers: []", exitOK, "1 created", "--prune")
+	applies(t, "topics: [{name: b}]\nusers: [{name: u}]", exitFailed, "stdin:2: users need a cluster with authentication")
+	applies(t, "topics: [{name: b}, {name: a}]", exitFailed, "update topic a: records older than 7d are deleted")
+	applies(t, "topics: [{name: a}]", exitOK, `"data_loss":"records older`, "--dry-run", "-o", "json")
+	applies(t, "{}", exitUsage, "requires --dry-run", "--exit-code")
+	const want = "topics:\n  - name: a\n    partitions: 1\n    replication_factor: 1\n    configs:\n      retention.ms: 30d\n" +
+		"queues: []\nschedules: []\nschemas: []\n"
+	if got := must(t, "", "export"); got != want {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+func TestApplyWaitsAndListsTopicsInFewRequests(t *testing.T) {
+	var topics []client.Topic
+	file := "topics:\n"
+	for i := range 1000 {
+		topics = append(topics, client.Topic{Name: fmt.Sprint("t", i), Partitions: 3, Configs: map[string]string{"retention.ms": "3600000"}})
+		file += fmt.Sprintf("- {name: t%d, partitions: 3, configs: {retention.ms: 1h}}\n", i)
+	}
+	var probes, requests atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			if probes.Add(1) < 3 {
+				http.Error(w, "starting", http.StatusServiceUnavailable)
+			}
+			return
+		}
+		if requests.Add(1); r.Method != http.MethodGet || probes.Load() < 3 {
+			t.Errorf("%s %s after %d probes", r.Method, r.URL, probes.Load())
+		}
+		page := map[string]any{}
+		if r.URL.Path == "/v1/topics" {
+			from, _ := strconv.Atoi(r.FormValue("page_token"))
+			limit, _ := strconv.Atoi(r.FormValue("limit"))
+			if page["topics"] = topics[from:min(from+limit, len(topics))]; from+limit < len(topics) {
+				page["next_page_token"] = strconv.Itoa(from + limit)
+			}
+		}
+		_ = json.NewEncoder(w).Encode(page)
+	}))
+	defer node.Close()
+	applies(t, file, exitOK, "no changes", "--server", node.URL, "--wait", "1m", "--prune")
+	if got := requests.Load(); got > 6 {
+		t.Errorf("%d requests", got)
+	}
+}
+
+func TestErrorsHideSecrets(t *testing.T) {
+	err := hideSecrets(fmt.Errorf("%q and %[1]s: %w", `canary"1`, context.Canceled), []string{`canary"1`})
+	if strings.Contains(err.Error(), "canary") || !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+}
