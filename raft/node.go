@@ -40,6 +40,7 @@ type Node struct {
 	status            atomic.Pointer[Status]
 	leaderChanged     broadcast     // signals a new leader or term, or an unreachable leader
 	unreachableLeader atomic.Uint64 // raft id of the leader if sending to it failed
+	heard             atomic.Bool   // a raft message has arrived since discoverPeers last looked
 	membersUpdated    broadcast
 	ready             chan struct{}
 	// refused and waiting say why this node has not joined its cluster; see the methods Refused and Waiting.
@@ -206,7 +207,7 @@ func (n *Node) Turns() (turns uint64, busy bool) {
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Refused returns a channel that receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster
-// until an operator intervenes. The node then stops trying to join.
+// until an operator intervenes, or another error if it was removed. The node then stops trying to join.
 func (n *Node) Refused() <-chan error { return n.refused }
 
 // Waiting returns the last known reason why the node has not found or joined its cluster, or nil.
@@ -221,7 +222,10 @@ func (n *Node) Waiting() error {
 func (n *Node) giveUp(err error) {
 	n.waiting.Store(&err)
 	n.opts.Logger.Error("the cluster does not let this node in", "error", err)
-	n.refused <- err // never blocks: the channel is buffered and giveUp is called at most once
+	select {
+	case n.refused <- err:
+	default: // an earlier reason has not been received yet
+	}
 }
 
 // Changed returns a channel that is closed at the next controller or term change. Get it before reading Status.

@@ -83,25 +83,32 @@ func (n *Node) controllerReachable() bool {
 }
 
 // discoverPeers queries the other members whenever no controller is reachable, to learn their new addresses.
-// It reports ErrStranded through Waiting if the quorum is permanently lost.
+// It reports ErrStranded through Waiting if the quorum is permanently lost, and gives up if this node was removed.
 func (n *Node) discoverPeers() {
 	logged := false
 	for n.ctx.Err() == nil {
 		changed := n.leaderChanged.wait()
-		if n.controllerReachable() {
-			if logged {
-				n.waiting.Store(nil)
-				logged = false
-			}
-			select {
-			case <-changed:
-			case <-n.ctx.Done():
-			}
+		reachable := n.controllerReachable()
+		if reachable && (logged || errors.Is(n.Waiting(), errRemoved)) {
+			n.waiting.Store(nil)
+			logged = false
+		}
+		if !reachable {
+			changed = nil
+		}
+		n.heard.Store(false)
+		select {
+		case <-changed:
+			continue
+		case <-n.ctx.Done():
+			return
+		case <-time.After(discoveryInterval):
+		}
+		// A node that does not vote never campaigns, so it keeps a controller that has stopped sending to it.
+		if n.controllerReachable() && (n.heard.Load() || n.Status().Controller()) {
 			continue
 		}
-		if sleep(n.ctx, discoveryInterval); n.controllerReachable() {
-			continue
-		}
+		own := n.Status()
 		var responses []helloResponse
 		for _, addr := range n.contactAddrs() {
 			if g, err := n.queryPeer(n.ctx, addr); err == nil {
@@ -109,6 +116,13 @@ func (n *Node) discoverPeers() {
 			}
 		}
 		n.unreachableLeader.Store(0) // the next failed send sets it again
+		if controller, found := n.findController(responses); found {
+			if err := n.contactController(own, controller); err != nil {
+				n.giveUp(err)
+				n.Gone(own.leader) // so that the node reports no controller
+				return
+			}
+		}
 		err := n.checkStranded(responses)
 		if err == nil {
 			continue
