@@ -83,7 +83,11 @@ func (c *Cluster) Read(ctx context.Context, m *manifest.Manifest, o Options) (*S
 }
 
 func (c *Cluster) checkReady(ctx context.Context) error {
-	if err := c.API.Health(ctx, "/readyz"); err != nil {
+	err := c.API.Health(ctx, "/readyz")
+	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Code == "not_found" {
+		return nil // --ops has moved the route, and only a node that has started responds like this
+	}
+	if err != nil {
 		return fmt.Errorf("the cluster is not ready: %v", err) // not wrapped, so that it is retried
 	}
 	return nil
