@@ -7106,7 +7106,7 @@ components:
       type: string
       description: >-
         The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848),
-        the coordinator does. HTTP members belong to `classic` groups.
+        the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
       enum: [classic, consumer]
     GroupState:
       type: string

@@ -215,8 +215,11 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 	return err
 }
 
-// consumerMember is the MemberType for the consumer protocol (KIP-848), which every described member uses.
-const consumerMember int8 = 1
+// The values of MemberType: the protocol that a member uses.
+const (
+	classicMember  int8 = 0
+	consumerMember int8 = 1
+)
 
 func (k *Listener) describeConsumerMember(from *group.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {
 	m := kmsg.NewConsumerGroupDescribeResponseGroupMember()
@@ -225,6 +228,9 @@ func (k *Listener) describeConsumerMember(from *group.Member) kmsg.ConsumerGroup
 		m.InstanceID = &from.Instance
 	}
 	d := from.Consumer
+	if d.Classic {
+		m.MemberType = classicMember
+	}
 	if d.Rack != "" {
 		m.RackID = &d.Rack
 	}

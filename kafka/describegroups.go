@@ -69,12 +69,12 @@ func fillGroup(g *kmsg.DescribeGroupsResponseGroup, md *group.Metadata) {
 	for i := range md.Members {
 		from := &md.Members[i]
 		m := kmsg.NewDescribeGroupsResponseGroupMember()
-		m.MemberID, m.ClientID, m.ClientHost = from.ID, from.ClientID, from.Host
+		m.MemberID, m.ClientID, m.ClientHost, m.MemberAssignment = from.ID, from.ClientID, from.Host, from.Assignment
 		if from.Instance != "" {
 			m.InstanceID = &from.Instance
 		}
 		if md.State == group.Stable {
-			m.ProtocolMetadata, m.MemberAssignment = from.Subscription, from.Assignment
+			m.ProtocolMetadata = from.Subscription
 		}
 		g.Members = append(g.Members, m)
 	}

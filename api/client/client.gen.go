@@ -2011,7 +2011,7 @@ type Group struct {
 	// - `Reconciling` (`consumer` protocol): some members have not yet taken over their assigned partitions.
 	State GroupState `json:"state"`
 
-	// Type The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
+	// Type The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
 	Type GroupType `json:"type"`
 }
 
@@ -2227,11 +2227,11 @@ type GroupSummary struct {
 	// Topics The topics that the group's members read or that it has committed offsets for.
 	Topics *[]string `json:"topics,omitempty"`
 
-	// Type The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
+	// Type The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
 	Type GroupType `json:"type"`
 }
 
-// GroupType The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
+// GroupType The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
 type GroupType string
 
 // Header defines model for Header.

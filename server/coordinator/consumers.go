@@ -16,18 +16,20 @@ func (c *Coordinator) ConsumerHeartbeat(
 	ctx context.Context, id string, e group.ConsumerHeartbeat,
 ) (group.Reply, error) {
 	r, err := c.ask(ctx, id, e.Epoch == 0, func(t group.Token) group.Event { e.Token = t; return e })
-	if errors.Is(err, group.ErrUnknownGroup) {
+	if errors.Is(err, group.ErrUnknownGroup) && errors.Is(err, group.ErrUnknownMember) {
 		err = fmt.Errorf("%w: %q", group.ErrUnknownGroup, id)
 	}
 	return r, err
 }
 
-// suit makes an empty group one of the protocol that a new member speaks.
-// Called with mu held.
+// suit prepares a group for a member that joins with the other protocol. Called with mu held.
 func (s *shard) suit(e *entry, ev group.Event) error {
 	_, consumer := e.g.(*group.ConsumerGroup)
 	if e.g.State() != group.Empty {
-		return nil
+		return s.mixProtocols(e, ev)
+	}
+	if consumer && !e.g.Idle() && s.c.o.StoresMixedGroups() {
+		return nil // replies may wait for a further write of the group, so it takes the member and is downgraded
 	}
 	id := e.g.ID()
 	switch x := ev.(type) {
@@ -45,6 +47,58 @@ func (s *shard) suit(e *entry, ev group.Event) error {
 		}
 	}
 	return nil
+}
+
+// mixProtocols lets a member join a group whose members use the other protocol. Called with mu held.
+func (s *shard) mixProtocols(e *entry, ev group.Event) error {
+	switch x := ev.(type) {
+	case group.ConsumerHeartbeat:
+		if g, classic := e.g.(*group.Group); classic && x.Epoch == 0 {
+			return s.upgrade(e, g, &x)
+		}
+	case group.Join, group.Attend:
+		if g, consumer := e.g.(*group.ConsumerGroup); consumer && !s.c.o.StoresMixedGroups() && !g.Mixed() {
+			return s.rejectMixing(g.ID(), "consumer")
+		}
+	}
+	return nil
+}
+
+// rejectMixing also logs its error, because a JoinGroup response has no message.
+func (s *shard) rejectMixing(id, protocol string) error {
+	s.c.o.Logger.Warn("a group cannot mix protocols until all nodes are upgraded", "group", id, "protocol", protocol)
+	return fmt.Errorf("%w: the members use the %s protocol, and a group cannot mix protocols until all nodes are upgraded; "+
+		"finish the upgrade, or stop all members first", group.ErrInconsistentProtocol, protocol)
+}
+
+// upgrade converts a classic group with members. The caller holds mu, and passes the heartbeat to the new group.
+func (s *shard) upgrade(e *entry, g *group.Group, joining *group.ConsumerHeartbeat) error {
+	if !s.c.o.StoresMixedGroups() {
+		return s.rejectMixing(g.ID(), "classic")
+	}
+	next, replies, err := g.Upgrade(s.c.steady(), joining, catalog{s.c.o.Topics})
+	if err != nil {
+		return err
+	}
+	s.apply(e, replies)
+	e.g = next
+	s.c.o.Logger.Info("group switched protocols", "group", g.ID(), "protocol", "consumer", "members", next.Size())
+	return nil
+}
+
+// downgrade converts a consumer protocol group that has only classic members left. Called with mu held.
+func (s *shard) downgrade(e *entry) {
+	g, consumer := e.g.(*group.ConsumerGroup)
+	if !consumer {
+		return
+	}
+	next, effects := g.Downgrade(s.c.steady())
+	if next == nil {
+		return
+	}
+	e.g = next
+	s.c.o.Logger.Info("group switched protocols", "group", g.ID(), "protocol", "classic", "members", next.Size())
+	s.apply(e, effects)
 }
 
 // become replaces an empty group and deletes the records of what it was: those

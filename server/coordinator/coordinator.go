@@ -68,6 +68,8 @@ type Options struct {
 	InitialPartitions func(server.TopicID) int32
 	// StoresKnownPartitions reports whether the cluster may store group.Commit.KnownPartitions. nil means that it may.
 	StoresKnownPartitions func() bool
+	// StoresMixedGroups reports whether the cluster may store groups whose members use both protocols. nil means that it may.
+	StoresMixedGroups func() bool
 	// IsRestoring reports whether a restore may still bring back offsets in a topic.
 	// For the zero id, it reports whether the cluster is being restored. Optional.
 	IsRestoring func(server.TopicID) bool
@@ -84,6 +86,9 @@ func (o *Options) setDefaults() {
 	o.Partitions = cmp.Or(max(o.Partitions, 0), 50)
 	o.MaxGroups = cmp.Or(max(o.MaxGroups, 0), 100_000)
 	o.OffsetRetention = cmp.Or(max(o.OffsetRetention, 0), 7*24*time.Hour)
+	if o.StoresMixedGroups == nil {
+		o.StoresMixedGroups = func() bool { return true }
+	}
 }
 
 // Coordinator is one node's coordinator of consumer groups. Its methods may be

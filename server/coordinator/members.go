@@ -104,6 +104,7 @@ func (s *shard) apply(e *entry, effects []group.Effect) {
 	for _, r := range refused {
 		s.apply(e, e.g.Step(s.c.steady(), group.Stored{Seq: r.seq, Err: r.err}))
 	}
+	s.downgrade(e)
 }
 
 // storeGroup writes what a group asks for and tells the group how it went.
@@ -128,7 +129,7 @@ func (s *shard) storeGroup(e *entry, x group.Store) error {
 		defer s.mu.Unlock()
 		e.wrote()
 		effects := g.Step(s.c.steady(), group.Stored{Seq: x.Seq, Err: err})
-		if e.g != g { // it was empty and has become a group of the other protocol
+		if e.g != g { // it has become a group of the other protocol
 			effects = slices.DeleteFunc(effects, func(f group.Effect) bool { _, reply := f.(group.Reply); return !reply })
 		}
 		s.apply(e, effects)

@@ -22,6 +22,11 @@ import (
 // gets each new partition once no other member holds it; it is "unreleased" while it waits. A member is
 // removed if it does not revoke within its rebalance timeout, or if its session expires.
 //
+// # Classic members
+//
+// A member of the classic protocol takes these steps with JoinGroup, when its heartbeat tells it to rejoin. An HTTP member
+// takes them when it polls. Their generation is their member epoch.
+//
 // # Log
 //
 // Each call of Step returns at most one Store effect, which holds the group's changes as records in Kafka's format.
@@ -45,6 +50,7 @@ type ConsumerGroup struct {
 	changed     int64                // when the group became empty, in Unix milliseconds
 
 	dirty       dirtyGroup
+	obsolete    [][]byte          // keys from before an Upgrade, which each write deletes until one succeeds
 	removed     map[string]uint64 // removed member's id → Store.Seq of its tombstones; 0 if not yet requested
 	lastSeq     uint64            // sequence number (Store.Seq) of the last log write requested
 	storedSeq   uint64            // all log writes up to this sequence number have completed
@@ -158,7 +164,8 @@ type consumerMember struct {
 	rebalance          time.Duration
 	names              []string // subscribed topic names, sorted
 	regex, assignor    string
-	cachedKey          string // cached result of subscriptionKey
+	classic            *classicMetadata // nil if the member uses the consumer protocol
+	cachedKey          string           // cached result of subscriptionKey
 	view               View
 	hasView            bool   // false after a coordinator failover, until a heartbeat sets view
 	matchKey           string // hash of the visible topics that regex matched at the last check; see updateView
@@ -169,9 +176,12 @@ type consumerMember struct {
 	revoking         map[PartitionID]int32
 	target           map[PartitionID]struct{}
 
-	expires  int64 // session deadline in Unix milliseconds
-	revokeBy int64 // Unix milliseconds by which the member must revoke partitions; 0 if there are none
-	dirty    dirtyMember
+	expires int64 // session deadline in Unix milliseconds
+	// revokeBy is when the member must have revoked partitions or, if it is a classic member, have sent the
+	// JoinGroup or SyncGroup that is due. It is in Unix milliseconds, and 0 if nothing is due.
+	revokeBy   int64
+	dirty      dirtyMember
+	currentSeq uint64 // sequence number of the last log write with the member's current assignment
 }
 
 // dirtyMember marks which of a member's three log records have changed and must be written.
@@ -196,23 +206,35 @@ func (g *ConsumerGroup) Step(now int64, ev Event) []Effect {
 		g.onStored(&e)
 		return g.out // skip flush, so that a failed write is not retried immediately
 	case Join:
-		g.rejectClassicJoin(e.Token, e.MemberID)
+		g.onClassicJoin(now, &e)
 	case Attend:
-		g.rejectClassicJoin(e.Token, e.MemberID)
+		g.onAttend(now, &e)
 	case Sync:
-		g.reject(Reply{Token: e.Token, Err: ErrUnknownMember})
+		g.onClassicSync(now, &e)
 	case Heartbeat:
-		g.reject(Reply{Token: e.Token, Err: ErrUnknownMember, MemberID: e.MemberID})
+		g.onClassicHeartbeat(now, &e)
 	}
 	g.flush()
 	return g.out
 }
 
-// reject sends an error reply immediately, because it does not depend on any write.
-func (g *ConsumerGroup) reject(r Reply) { g.out = append(g.out, r) }
+// replyNow sends a reply that does not depend on any write in flight, such as an error.
+func (g *ConsumerGroup) replyNow(r Reply) { g.out = append(g.out, r) }
 
 // reply queues a reply, which is sent once all of the group's changes so far are stored.
 func (g *ConsumerGroup) reply(r Reply) { g.stepReplies = append(g.stepReplies, r) }
+
+// session returns a member's session timeout.
+func (g *ConsumerGroup) session(m *consumerMember) time.Duration {
+	if m.classic != nil {
+		return m.classic.session
+	}
+	return g.cfg.ConsumerSession
+}
+
+func (g *ConsumerGroup) keepAlive(now int64, m *consumerMember) {
+	m.expires = now + g.session(m).Milliseconds()
+}
 
 // tick removes the members whose session or revocation deadline has passed.
 func (g *ConsumerGroup) tick(now int64) {

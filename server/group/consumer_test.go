@@ -121,7 +121,7 @@ func (w *consumerWorld) run(d *datadriven.TestData) string {
 	case "remove":
 		ev = group.Leave{Token: w.token, MemberID: arg("id", ""), Instance: arg("instance", "")}
 	case "join":
-		ev = group.Join{Token: w.token, MemberID: arg("id", "")}
+		ev = group.Join{Token: w.token, MemberID: arg("id", ""), Session: time.Minute}
 	case "attend":
 		ev = group.Attend{Token: w.token, MemberID: arg("id", "")}
 	case "sync":

@@ -12,27 +12,19 @@ func (g *ConsumerGroup) onConsumerHeartbeat(now int64, e *ConsumerHeartbeat) {
 		g.onConsumerLeave(now, e)
 		return
 	}
-	m, err := g.findMember(e)
-	if e.Assignor != nil && *e.Assignor != "" && !slices.Contains(ServerAssignors(), *e.Assignor) {
-		err = fmt.Errorf("%w: %q; the supported assignors are %q", ErrUnsupportedAssignor, *e.Assignor, ServerAssignors())
-	}
-	if err == nil {
-		err = g.checkHeartbeat(m, e)
-	}
+	m, err := g.admit(e)
 	if err != nil {
-		g.reject(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
+		g.replyNow(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 		return
 	}
-	m = g.ensureMember(now, m, e)
-	before := m.assigned
-	bump := m.update(e) || g.epoch == 0
-	bump = g.updateView(m, e.View) || bump
-	g.refresh(bump)
-	if g.epoch > g.targetEpoch {
-		g.computeTarget()
+	m = g.ensureMember(m, e)
+	if m.classic != nil {
+		m.classic, m.revokeBy, m.dirty.metadata = nil, 0, true
 	}
-	g.reconcile(now, m, e)
-	m.expires = now + g.cfg.ConsumerSession.Milliseconds()
+	before := m.assigned
+	bump := m.update(e)
+	bump = g.updateView(m, e.View) || bump
+	g.progress(now, m, e, bump)
 	r := Reply{Token: e.Token, MemberID: m.id, Generation: m.epoch, Beat: &Beat{Every: g.cfg.ConsumerHeartbeat}}
 	if e.full() || !samePartitions(before, m.assigned) {
 		r.Beat.Told, r.Beat.Assigned = true, partitionsOf(m.assigned)
@@ -40,17 +32,56 @@ func (g *ConsumerGroup) onConsumerHeartbeat(now int64, e *ConsumerHeartbeat) {
 	g.reply(r)
 }
 
+// progress brings the target assignment up to date, moves a member toward it, and extends the member's session.
+// bump starts a new group epoch.
+func (g *ConsumerGroup) progress(now int64, m *consumerMember, e *ConsumerHeartbeat, bump bool) {
+	g.refresh(bump || g.epoch == 0)
+	if g.epoch > g.targetEpoch {
+		g.computeTarget()
+	}
+	g.reconcile(now, m, e)
+	g.keepAlive(now, m)
+}
+
+// admit validates a heartbeat that does not leave the group, and returns the result of findMember.
+func (g *ConsumerGroup) admit(e *ConsumerHeartbeat) (*consumerMember, error) {
+	if e.Assignor != nil && *e.Assignor != "" && !slices.Contains(ServerAssignors(), *e.Assignor) {
+		return nil, fmt.Errorf("%w: %q; the supported assignors are %q", ErrUnsupportedAssignor, *e.Assignor, ServerAssignors())
+	}
+	m, err := g.findMember(e)
+	if err != nil {
+		return nil, err
+	}
+	return m, g.checkHeartbeat(m, e)
+}
+
+// checkInstance checks that the member holds the static instance id of its request, if there is one.
+func (g *ConsumerGroup) checkInstance(id, instance string) error {
+	owner, known := g.static[instance]
+	switch {
+	case instance == "":
+		return nil
+	case !known:
+		return fmt.Errorf("%w: no member has the instance id %q", ErrUnknownMember, instance)
+	case owner != id:
+		return fmt.Errorf("%w: instance id %q belongs to member %s", ErrFencedInstance, instance, owner)
+	}
+	return nil
+}
+
 // findMember returns the member that a heartbeat refers to, or nil for a new member. For a
 // restarted static member, it returns the entry to replace.
 func (g *ConsumerGroup) findMember(e *ConsumerHeartbeat) (*consumerMember, error) {
 	m := g.members[e.MemberID]
 	owner := g.members[g.static[e.Instance]]
+	if err := g.checkInstance(e.MemberID, e.Instance); err != nil && e.Epoch != 0 {
+		return nil, err
+	}
 	switch {
-	case e.Epoch != 0 && e.Instance != "" && owner == nil:
-		return nil, fmt.Errorf("%w: no member has the instance id %q", ErrUnknownMember, e.Instance)
-	case e.Epoch != 0 && e.Instance != "" && owner != m:
-		return nil, fmt.Errorf("%w: instance id %q belongs to member %s", ErrFencedInstance, e.Instance, owner.id)
-	case e.Epoch == 0 && owner != nil && owner != m && owner.epoch != LeaveStaticEpoch:
+	case m != nil && m.classic != nil && (e.Epoch != 0 || Hosted(m.id)):
+		return nil, ErrUnknownMember
+	case owner != nil && owner != m && owner.epoch != LeaveStaticEpoch && (owner.classic == nil || m != nil):
+		// A classic member does not leave before it restarts, so a new member can replace it at any time.
 		return nil, fmt.Errorf("%w: instance id %q belongs to member %s", ErrUnreleasedInstance, e.Instance, owner.id)
 	case m == nil && e.Epoch != 0:
 		return nil, ErrUnknownMember
@@ -90,7 +121,7 @@ func (m *consumerMember) lacks(p PartitionID) bool {
 
 // ensureMember returns the member for a heartbeat. It creates one if m is nil, and transfers m to
 // the new member id if a static member has restarted.
-func (g *ConsumerGroup) ensureMember(now int64, m *consumerMember, e *ConsumerHeartbeat) *consumerMember {
+func (g *ConsumerGroup) ensureMember(m *consumerMember, e *ConsumerHeartbeat) *consumerMember {
 	switch {
 	case m == nil:
 		m = &consumerMember{
@@ -103,20 +134,26 @@ func (g *ConsumerGroup) ensureMember(now int64, m *consumerMember, e *ConsumerHe
 		// A restarted static member keeps the assignment of its previous process.
 		next := *m
 		g.unregister(m)
+		g.release(m, m.revoking)
+		next.revoking = map[PartitionID]int32{}
 		next.id, next.state, next.epoch, next.prevEpoch, next.revokeBy = e.MemberID, reconciled, 0, 0, 0
 		m = &next
 		for p := range m.assigned {
 			g.holders[p] = m.id
 		}
 	}
+	g.register(m)
+	return m
+}
+
+// register adds a member to the group's maps and schedules the write of its records.
+func (g *ConsumerGroup) register(m *consumerMember) {
 	delete(g.removed, m.id)
-	m.expires = now + g.cfg.ConsumerSession.Milliseconds()
 	m.dirty = dirtyMember{metadata: true, target: true, current: true}
 	g.members[m.id] = m
 	if m.instance != "" {
 		g.static[m.instance] = m.id
 	}
-	return m
 }
 
 // update copies the fields of a heartbeat to the member. It reports whether the subscription or the
@@ -154,20 +191,12 @@ func (m *consumerMember) update(e *ConsumerHeartbeat) (bump bool) {
 // keeps its assignment until its session expires.
 func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 	m := g.members[e.MemberID]
-	var err error
-	if e.Instance != "" {
-		owner := g.members[g.static[e.Instance]]
-		switch {
-		case owner == nil:
-			err = fmt.Errorf("%w: no member has the instance id %q", ErrUnknownMember, e.Instance)
-		case owner != m:
-			err = fmt.Errorf("%w: instance id %q belongs to member %s", ErrFencedInstance, e.Instance, owner.id)
-		}
-	} else if m == nil {
+	err := g.checkInstance(e.MemberID, e.Instance)
+	if err == nil && (m == nil || m.classic != nil) {
 		err = ErrUnknownMember
 	}
 	if err != nil {
-		g.reject(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
+		g.replyNow(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 		return
 	}
 	if e.Epoch == LeaveStaticEpoch && m.instance != "" {
@@ -180,7 +209,7 @@ func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 	g.reply(Reply{Token: e.Token, MemberID: e.MemberID, Generation: e.Epoch, Beat: &Beat{}})
 }
 
-// onRemove removes a member at an administrator's request. The member finds out when its next heartbeat fails.
+// onRemove handles LeaveGroup, by which a classic member leaves or an administrator removes any member.
 func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 	id := cmp.Or(e.MemberID, g.static[e.Instance])
 	m := g.members[id]
@@ -192,7 +221,7 @@ func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 		err = ErrFencedInstance
 	}
 	if err != nil {
-		g.reject(Reply{Token: e.Token, Err: err, MemberID: id})
+		g.replyNow(Reply{Token: e.Token, Err: err, MemberID: id})
 		return
 	}
 	g.remove(now, m)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -69,7 +70,40 @@ func (m *consumerMember) metadataValue() []byte {
 	b = kbin.AppendCompactNullableString(b, orNull(m.regex))
 	b = kbin.AppendInt32(b, int32(m.rebalance.Milliseconds()))
 	b = kbin.AppendCompactNullableString(b, orNull(m.assignor))
+	if m.classic == nil {
+		return append(b, noTags)
+	}
+	tag := m.classic.append(nil)
+	b = binary.AppendUvarint(append(b, 1, classicMetadataTag), uint64(len(tag)))
+	return append(b, tag...)
+}
+
+// classicMetadataTag is the tagged field of a member's metadata record that holds Kafka's ClassicMemberMetadata.
+const classicMetadataTag = 0
+
+func (c *classicMetadata) append(b []byte) []byte {
+	const notNull = 1
+	b = kbin.AppendInt32(append(b, notNull), int32(c.session.Milliseconds()))
+	b = kbin.AppendCompactArrayLen(b, len(c.protocols))
+	for _, p := range c.protocols {
+		b = kbin.AppendCompactString(b, p.Name)
+		b = append(kbin.AppendCompactBytes(b, p.Metadata), noTags)
+	}
 	return append(b, noTags)
+}
+
+// readClassicMetadata returns nil for a null structure. ok is false if the field is malformed.
+func readClassicMetadata(v *kbin.Reader) (c *classicMetadata, ok bool) {
+	if v.Uvarint() == 0 {
+		return nil, v.Ok()
+	}
+	c = &classicMetadata{session: time.Duration(v.Int32()) * time.Millisecond}
+	for range v.CompactArrayLen() {
+		// The bytes are copied because the replay reuses its buffer.
+		c.protocols = append(c.protocols, Protocol{Name: v.CompactString(), Metadata: bytes.Clone(v.CompactBytes())})
+		eachTag(v, func(uint32, *kbin.Reader) {})
+	}
+	return c, v.Ok() && len(c.protocols) > 0
 }
 
 // targetValue encodes the member's target assignment record.
@@ -139,15 +173,17 @@ func parseConsumer(key, value []byte) (*ConsumerEntry, error) {
 	if version := v.Int16(); version != 0 {
 		return nil, fmt.Errorf("%w: version %d of a consumer group's record", ErrCorrupt, version)
 	}
-	e.read(&v)
+	if !e.read(&v) {
+		return nil, fmt.Errorf("%w: classic metadata of member %q in group %q", ErrCorrupt, e.member, e.group)
+	}
 	if !v.Ok() || len(v.Src) > 0 {
 		return nil, fmt.Errorf("%w: record of consumer group %q: %d bytes are left", ErrCorrupt, e.group, len(v.Src))
 	}
 	return e, nil
 }
 
-// read decodes the record's value according to e.kind.
-func (e *ConsumerEntry) read(v *kbin.Reader) {
+// read decodes the record's value according to e.kind. It reports whether the tagged fields are valid.
+func (e *ConsumerEntry) read(v *kbin.Reader) (ok bool) {
 	m := &e.fields
 	switch e.kind {
 	case keyConsumerGroup, keyConsumerTarget:
@@ -157,7 +193,7 @@ func (e *ConsumerEntry) read(v *kbin.Reader) {
 				e.hash = b.Int64()
 			}
 		})
-		return
+		return true
 	case keyConsumerMember:
 		m.instance, m.rack = orEmpty(v.CompactNullableString()), orEmpty(v.CompactNullableString())
 		m.clientID, m.host = v.CompactString(), v.CompactString()
@@ -177,7 +213,13 @@ func (e *ConsumerEntry) read(v *kbin.Reader) {
 		m.assigned = readParts(v)
 		m.revoking = readParts(v)
 	}
-	eachTag(v, func(uint32, *kbin.Reader) {})
+	ok = true
+	eachTag(v, func(tag uint32, b *kbin.Reader) {
+		if e.kind == keyConsumerMember && tag == classicMetadataTag {
+			m.classic, ok = readClassicMetadata(b)
+		}
+	})
+	return ok
 }
 
 // readParts decodes partitions and the epoch in which each was assigned, or 0 if the record does not store it.
@@ -271,7 +313,8 @@ func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topi
 	maxEpoch := l.targetEpoch
 	for member, m := range l.members {
 		if m.id != member {
-			continue // leftover assignment records of a removed member
+			g.removed[member] = 0 // leftover assignment records, which the next write deletes
+			continue
 		}
 		if m.target == nil {
 			m.target = make(map[PartitionID]struct{})
@@ -282,8 +325,8 @@ func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topi
 		if m.revoking == nil {
 			m.revoking = make(map[PartitionID]int32)
 		}
-		m.expires = now + g.cfg.ConsumerSession.Milliseconds()
-		if m.state == unrevoked {
+		g.keepAlive(now, m)
+		if m.state == unrevoked && m.classic == nil { // the deadline of a classic member starts with its heartbeat
 			m.revokeBy = now + m.rebalance.Milliseconds()
 		}
 		g.members[member] = m
@@ -350,11 +393,24 @@ func (g *ConsumerGroup) onStored(e *Stored) {
 		}
 		return true
 	})
+	if e.Err == nil && len(g.obsolete) > 0 { // the upgrade is stored, so the changes that waited for it can follow
+		for _, w := range g.waiting {
+			g.reply(w.reply)
+		}
+		g.obsolete, g.waiting = nil, nil
+		g.flush()
+	}
 }
 
 // flush ends a Step call. It requests a log write (a Store effect) for the group's changes, and delays the
 // call's replies until all writes in flight have completed.
 func (g *ConsumerGroup) flush() {
+	if g.upgrading() {
+		for _, r := range g.stepReplies {
+			g.waiting = append(g.waiting, waitingReply{seq: g.lastSeq + 1, reply: r})
+		}
+		return
+	}
 	records := g.takeChanges()
 	if len(records) > 0 {
 		g.lastSeq++

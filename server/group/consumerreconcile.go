@@ -94,10 +94,10 @@ func (m *consumerMember) setEpoch(epoch int32) {
 	}
 }
 
-// MayCommit validates an offset commit. A member may commit with its current epoch, or with an
+// MayCommit validates an offset commit. A member may commit with its current epoch. A Kafka client may also use an
 // older epoch for partitions that it has held since then (KIP-1251). Outside of a transaction, a
 // client that is not a member may commit only while the group is empty.
-func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
+func (g *ConsumerGroup) MayCommit(now int64, c *Claim) error {
 	if c.Generation < 0 && len(g.members) == 0 || c.Transactional && c.anonymous() {
 		return nil
 	}
@@ -105,12 +105,21 @@ func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
 	switch {
 	case m == nil:
 		return ErrUnknownMember
-	case c.Old:
+	case c.Old && m.classic == nil:
 		return ErrOldRequest
-	case c.Generation == m.epoch:
-		return nil
-	case c.Generation > m.epoch || c.Generation < 0:
-		return ErrStaleEpoch
+	case c.Generation != m.epoch && (Hosted(m.id) || !g.heldSince(m, c)):
+		return m.wrongEpoch()
+	}
+	if m.classic != nil && !c.Transactional { // as in a classic group
+		g.keepAlive(now, m)
+	}
+	return nil
+}
+
+// heldSince reports whether a member has held all partitions of a claim since the claim's epoch.
+func (g *ConsumerGroup) heldSince(m *consumerMember, c *Claim) bool {
+	if c.Generation > m.epoch || c.Generation < 0 {
+		return false
 	}
 	for _, tp := range c.Partitions {
 		t, ok := g.topics.Topic(tp.Topic)
@@ -119,10 +128,18 @@ func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
 			since, held = m.revoking[PartitionID{Topic: t.ID, Partition: tp.Partition}]
 		}
 		if !ok || !held || since > c.Generation {
-			return ErrStaleEpoch
+			return false
 		}
 	}
-	return nil
+	return true
+}
+
+// wrongEpoch returns the error that the member's protocol has for a commit or fetch in another epoch.
+func (m *consumerMember) wrongEpoch() error {
+	if m.classic != nil {
+		return ErrIllegalGeneration
+	}
+	return ErrStaleEpoch
 }
 
 // MayFetch validates an offset fetch. A member must send its current epoch. A non-member (generation -1, no
@@ -136,7 +153,7 @@ func (g *ConsumerGroup) MayFetch(c *Claim) error {
 	case m == nil:
 		return ErrUnknownMember
 	case c.Generation != m.epoch:
-		return ErrStaleEpoch
+		return m.wrongEpoch()
 	}
 	return nil
 }

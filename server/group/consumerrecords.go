@@ -1,12 +1,14 @@
 package group
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 )
 
 // takeChanges returns the log records for all changes since the last write, and clears the dirty flags.
 func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
+	list = tombstones(g.obsolete)
 	add := func(key, value []byte) { list = append(list, LogRecord{Key: key, Value: value}) }
 	for _, id := range slices.Sorted(maps.Keys(g.removed)) {
 		if g.removed[id] == 0 {
@@ -42,6 +44,7 @@ func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
 		m := g.members[id]
 		if m.dirty.current {
 			add(consumerKey(keyConsumerCurrent, g.id, id), m.currentValue())
+			m.currentSeq = g.lastSeq + 1
 		}
 		m.dirty = dirtyMember{}
 	}
@@ -49,19 +52,21 @@ func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
 	return list
 }
 
-// Keys returns the keys of all records that the log may hold for the group, which must have no members.
+// Keys returns the keys of all records that the log may hold for the group.
 func (g *ConsumerGroup) Keys() [][]byte {
 	list := [][]byte{consumerKey(keyConsumerGroup, g.id), consumerKey(keyConsumerTarget, g.id)}
-	for _, id := range slices.Sorted(maps.Keys(g.removed)) { // the tombstones of removed members may be unwritten
+	for _, id := range slices.Concat(g.ids(), slices.Sorted(maps.Keys(g.removed))) { // tombstones may be unwritten
 		for _, kind := range []uint16{keyConsumerCurrent, keyConsumerTargetMember, keyConsumerMember} {
 			list = append(list, consumerKey(kind, g.id, id))
 		}
 	}
-	return list
+	list = append(list, g.obsolete...)
+	slices.SortFunc(list, bytes.Compare)
+	return slices.CompactFunc(list, bytes.Equal)
 }
 
 // Keys returns the keys of all records that the log may hold for the group.
-func (g *Group) Keys() [][]byte { return [][]byte{groupKey(g.id)} }
+func (g *Group) Keys() [][]byte { return append([][]byte{groupKey(g.id)}, g.obsolete...) }
 
 // ConsumerDetails holds the Metadata fields that only a ConsumerGroup has.
 type ConsumerDetails struct {
@@ -76,6 +81,8 @@ type ConsumerMemberDetails struct {
 	Names            []string
 	Regex            string
 	Assigned, Target []PartitionID
+	// Classic is set for a member that uses the classic protocol or HTTP.
+	Classic bool `json:",omitempty"`
 }
 
 // Describe returns the group's current metadata.
@@ -86,26 +93,53 @@ func (g *ConsumerGroup) Describe() *Metadata {
 	}
 	for _, id := range g.ids() {
 		m := g.members[id]
-		assigned := partitionsOf(m.assigned)
+		assigned := m.held()
 		sub := Subscription{Topics: g.subscribed(m).names}
 		md.Members = append(md.Members, Member{
-			ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host, Session: g.cfg.ConsumerSession,
+			ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host, Session: g.session(m),
 			Rebalance: m.rebalance, Subscription: sub.Append(nil), Assignment: AppendAssignment(nil, g.withTopicNames(assigned)),
 			Consumer: &ConsumerMemberDetails{
 				Epoch: m.epoch, Rack: m.rack, Names: m.names, Regex: m.regex,
-				Assigned: assigned, Target: partitionsOf(m.target),
+				Assigned: assigned, Target: partitionsOf(m.target), Classic: m.classic != nil,
 			},
 		})
 	}
 	return md
 }
 
+// held returns the partitions that the member may be reading, sorted: its assignment and those that it must revoke.
+func (m *consumerMember) held() []PartitionID {
+	list := slices.AppendSeq(slices.Collect(maps.Keys(m.assigned)), maps.Keys(m.revoking))
+	slices.SortFunc(list, PartitionID.Compare)
+	return list
+}
+
 // withTopicNames converts topic ids to names, and omits the partitions of deleted topics.
 func (g *ConsumerGroup) withTopicNames(parts []PartitionID) (list []TopicPartition) {
-	for _, p := range parts {
-		if t, ok := g.topics.TopicByID(p.Topic); ok {
+	var t CatalogTopic
+	var exists bool
+	for i, p := range parts {
+		if i == 0 || p.Topic != parts[i-1].Topic {
+			t, exists = g.topics.TopicByID(p.Topic)
+		}
+		if exists {
 			list = append(list, TopicPartition{Topic: t.Name, Partition: p.Partition})
 		}
 	}
 	return list
+}
+
+// withTopicIDs converts topic names to ids, and omits the partitions that do not exist.
+func (g *ConsumerGroup) withTopicIDs(list []TopicPartition) (parts []PartitionID) {
+	var t CatalogTopic
+	var exists bool
+	for i, tp := range list {
+		if i == 0 || tp.Topic != list[i-1].Topic {
+			t, exists = g.topics.Topic(tp.Topic)
+		}
+		if exists && tp.Partition >= 0 && tp.Partition < t.Partitions {
+			parts = append(parts, PartitionID{Topic: t.ID, Partition: tp.Partition})
+		}
+	}
+	return parts
 }

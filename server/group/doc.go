@@ -19,6 +19,11 @@
 // members are removed. A sync waits in Completing for the leader's assignment. An assignment is returned
 // only after it is stored, so a new coordinator finds the same generation.
 //
+// # Changing protocols
+//
+// Group.Upgrade converts a group when a member of the consumer protocol joins. A ConsumerGroup also serves classic and
+// HTTP members, and ConsumerGroup.Downgrade converts it back when only those are left.
+//
 // # Time
 //
 // The caller must call Step with a Tick at the time that Deadline returns. The tick removes members whose

@@ -21,6 +21,9 @@ type member struct {
 	// idStoreSeq is the sequence number of the in-flight log write that persists a restarted static
 	// member's new id, or 0 if there is none.
 	idStoreSeq uint64
+	// formerEpoch is the member's epoch before a Downgrade, which it uses until the next generation starts, or 0.
+	formerEpoch int32
+	hasUserData bool // the member's last assignment had user data
 }
 
 func (m *member) metadata(protocol string) []byte {
@@ -32,13 +35,19 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-func (m *member) supports(protocol string) bool {
-	return slices.ContainsFunc(m.protocols, func(p Protocol) bool { return p.Name == protocol })
+func (m *member) supports(protocol string) bool { return hasProtocol(m.protocols, protocol) }
+
+func (m *member) assign(assignment []byte) {
+	m.assignment, m.hasUserData = assignment, hasUserData(assignment)
 }
 
-// sameProtocols reports whether list equals the member's current protocols, including their metadata.
-func (m *member) sameProtocols(list []Protocol) bool {
-	return slices.EqualFunc(m.protocols, list, func(a, b Protocol) bool {
+func hasProtocol(list []Protocol, name string) bool {
+	return slices.ContainsFunc(list, func(p Protocol) bool { return p.Name == name })
+}
+
+// sameProtocols reports whether two lists of protocols are equal, including their metadata.
+func sameProtocols(x, y []Protocol) bool {
+	return slices.EqualFunc(x, y, func(a, b Protocol) bool {
 		return a.Name == b.Name && string(a.Metadata) == string(b.Metadata)
 	})
 }
@@ -67,6 +76,7 @@ type Group struct {
 	pendingAssignment map[string][]byte
 	lastSeq           uint64           // sequence number of the last log write requested
 	deferred          map[uint64]Reply // join replies that wait for a log write, by its sequence number
+	obsolete          [][]byte         // keys from before a Downgrade, which each write deletes until one succeeds
 
 	out []Effect
 }
@@ -121,6 +131,9 @@ func (g *Group) State() State { return g.state }
 
 // Generation returns the current generation. It starts at 1, and is 0 before the first rebalance ends.
 func (g *Group) Generation() int32 { return g.generation }
+
+// generationOf returns the generation that a member's requests must have.
+func (g *Group) generationOf(m *member) int32 { return cmp.Or(m.formerEpoch, g.generation) }
 
 // Leader returns the group leader's member id, or "" if the group has no members.
 func (g *Group) Leader() string { return g.leader }
@@ -229,7 +242,7 @@ func (g *Group) onHeartbeat(now int64, e *Heartbeat) {
 	case err != nil:
 	case g.state == Empty:
 		err = ErrUnknownMember
-	case e.Generation != g.generation:
+	case e.Generation != g.generationOf(m):
 		err = ErrIllegalGeneration
 	default:
 		m.keepAlive(now)
@@ -291,7 +304,7 @@ func (g *Group) MayCommit(now int64, c *Claim) error {
 	switch {
 	case err != nil:
 		return err
-	case c.Generation != g.generation:
+	case c.Generation != g.generationOf(m):
 		return ErrIllegalGeneration
 	case c.Transactional: // a producer's request does not extend the consumer's session
 		return nil

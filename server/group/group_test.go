@@ -1,6 +1,7 @@
 package group_test
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -312,6 +313,8 @@ func FuzzParse(f *testing.F) {
 	for _, r := range consumerRecords() {
 		f.Add(r.Key, r.Value)
 	}
+	classic, _ := hex.DecodeString(classicMemberValue)
+	f.Add([]byte(classicMemberKey), classic)
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		e, ok, err := group.Parse(key, value)
 		if err != nil && (ok || !errors.Is(err, group.ErrCorrupt)) {

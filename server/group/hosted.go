@@ -123,18 +123,13 @@ func hostedProtocols(subscription []byte) (list []Protocol) {
 // checkAttend validates an HTTP consumer's poll. m is the member with the id e.MemberID, or nil. owner is
 // the id of the member that holds the static instance id e.Instance, or "".
 func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
-	switch {
-	case !Hosted(e.MemberID) || m != nil && !m.hosted() || m == nil && e.Renew:
-		return ErrUnknownMember
-	case !g.cfg.allowsSession(e.Session, true):
-		return ErrInvalidSession
-	case owner != "" && owner != e.MemberID && !e.New, m != nil && e.Instance != "" && m.instance != e.Instance:
-		return ErrFencedInstance
-	case m != nil:
-		return nil
-	case e.Continued:
-		return ErrUnknownMember
-	case owner == "" && len(g.members)+len(g.pending) >= g.cfg.MaxMembers:
+	if m != nil {
+		return e.check(&g.cfg, true, m.instance, owner)
+	}
+	if err := e.check(&g.cfg, false, "", owner); err != nil {
+		return err
+	}
+	if owner == "" && len(g.members)+len(g.pending) >= g.cfg.MaxMembers {
 		return ErrFull
 	}
 	join := e.join()
@@ -142,6 +137,22 @@ func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
 		join.MemberID = owner // makes checkJoin ignore the protocols of the member being replaced
 	}
 	return g.checkJoin(&join)
+}
+
+// check makes the checks of a poll that both kinds of groups share. If the member exists, instance is its
+// static instance id. owner is as in checkAttend.
+func (e *Attend) check(cfg *Config, exists bool, instance, owner string) error {
+	switch {
+	case !Hosted(e.MemberID) || !exists && e.Renew:
+		return ErrUnknownMember
+	case !cfg.allowsSession(e.Session, true):
+		return ErrInvalidSession
+	case owner != "" && owner != e.MemberID && !e.New, exists && e.Instance != "" && instance != e.Instance:
+		return ErrFencedInstance
+	case !exists && e.Continued:
+		return ErrUnknownMember
+	}
+	return nil
 }
 
 // refreshHosted handles a poll by an HTTP consumer that is already a member, and rejoins or syncs on its

@@ -29,7 +29,7 @@ func (g *Group) onJoin(now int64, e *Join) {
 		g.rejectJoin(e, err)
 		return
 	}
-	same := m.sameProtocols(e.Protocols)
+	same := sameProtocols(m.protocols, e.Protocols)
 	switch {
 	case g.state == Completing && same, g.state == Stable && same && m.id != g.leader:
 		// Nothing changed; the member probably lost the response. Resend it without a rebalance.
@@ -261,7 +261,7 @@ func (g *Group) complete(now int64) {
 	g.enter(now, Completing)
 	for _, id := range g.order {
 		m := g.members[id]
-		m.assignment = nil
+		m.assignment, m.formerEpoch = nil, 0
 		m.syncDeadline = now + max(m.rebalance, m.session).Milliseconds()
 		if m.join == 0 {
 			continue

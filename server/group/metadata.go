@@ -10,7 +10,7 @@ import (
 // Metadata describes a group, both for storage in __consumer_offsets and for admin tools.
 type Metadata struct {
 	Group                  string
-	State                  State // not stored; a restored group is Stable, or Empty without members
+	State                  State // not stored; see Restore
 	Generation             int32
 	ProtocolType, Protocol string
 	Leader                 string
@@ -52,7 +52,8 @@ func (g *Group) metadata() *Metadata {
 }
 
 // Restore rebuilds a group from its stored metadata. Each member gets a full session timeout,
-// starting at now, to contact the new coordinator.
+// starting at now, to contact the new coordinator. The group is Empty without members,
+// Preparing without a leader, and otherwise Stable.
 func Restore(now int64, md *Metadata, cfg Config) *Group {
 	g := New(md.Group, cfg)
 	g.generation, g.protocolType, g.protocol = md.Generation, md.ProtocolType, md.Protocol
@@ -61,8 +62,9 @@ func Restore(now int64, md *Metadata, cfg Config) *Group {
 		o := &md.Members[i]
 		m := &member{
 			id: o.ID, instance: o.Instance, clientID: o.ClientID, host: o.Host, session: o.Session, rebalance: o.Rebalance,
-			protocols: []Protocol{{Name: md.Protocol, Metadata: o.Subscription}}, assignment: o.Assignment,
+			protocols: []Protocol{{Name: md.Protocol, Metadata: o.Subscription}},
 		}
+		m.assign(o.Assignment)
 		if m.hosted() {
 			m.protocols = hostedProtocols(o.Subscription)
 		}
@@ -75,6 +77,13 @@ func Restore(now int64, md *Metadata, cfg Config) *Group {
 	}
 	if len(g.members) > 0 {
 		g.state = Stable
+	}
+	if len(g.members) > 0 && g.leader == "" { // stored by a Downgrade, whose rebalance has not ended
+		g.leader = g.order[0]
+		for _, m := range g.members {
+			m.formerEpoch = g.generation
+		}
+		g.rebalance(now)
 	}
 	return g
 }
@@ -93,7 +102,7 @@ func (md *Metadata) Value() []byte {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version, v.ProtocolType, v.Generation, v.CurrentStateTimestamp = 3, md.ProtocolType, md.Generation, md.Changed
 	if len(md.Members) > 0 {
-		v.Protocol, v.Leader = &md.Protocol, &md.Leader
+		v.Protocol, v.Leader = &md.Protocol, orNull(md.Leader)
 	}
 	for i := range md.Members {
 		o := &md.Members[i]

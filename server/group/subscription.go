@@ -1,9 +1,11 @@
 package group
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -30,18 +32,29 @@ type Subscription struct {
 // ParseSubscription decodes a subscription of version 0 to 3, or the known fields of a later
 // version. Errors wrap ErrCorrupt.
 func ParseSubscription(b []byte) (Subscription, error) {
+	s, err := parseClassicSubscription(b)
+	return s.Subscription, err
+}
+
+// classicSubscription is a Subscription with the member's rack (since version 3, KIP-881).
+type classicSubscription struct {
+	Subscription
+	rack string
+}
+
+func parseClassicSubscription(b []byte) (classicSubscription, error) {
 	v := kmsg.NewConsumerMemberMetadata()
 	if err := v.ReadFrom(b); err != nil {
-		return Subscription{}, fmt.Errorf("%w: subscription: %w", ErrCorrupt, err)
+		return classicSubscription{}, fmt.Errorf("%w: subscription: %w", ErrCorrupt, err)
 	}
 	if v.Version < 0 || len(v.Topics) > maxTopics {
-		return Subscription{}, fmt.Errorf("%w: subscription of version %d to %d topics", ErrCorrupt, v.Version, len(v.Topics))
+		return classicSubscription{}, fmt.Errorf("%w: subscription of version %d to %d topics", ErrCorrupt, v.Version, len(v.Topics))
 	}
-	s := Subscription{Topics: v.Topics, Generation: v.Generation}
+	s := classicSubscription{Subscription{Topics: v.Topics, Generation: v.Generation}, orEmpty(v.Rack)}
 	for i := range v.OwnedPartitions {
 		o := &v.OwnedPartitions[i]
 		if len(s.Owned)+len(o.Partitions) > maxPartitions {
-			return Subscription{}, fmt.Errorf("%w: subscription with more than %d partitions", ErrCorrupt, maxPartitions)
+			return classicSubscription{}, fmt.Errorf("%w: subscription with more than %d partitions", ErrCorrupt, maxPartitions)
 		}
 		for _, p := range o.Partitions {
 			s.Owned = append(s.Owned, TopicPartition{Topic: o.Topic, Partition: p})
@@ -95,6 +108,20 @@ func AppendAssignment(dst []byte, list []TopicPartition) []byte {
 		v.Topics = append(v.Topics, t)
 	})
 	return v.AppendTo(dst)
+}
+
+// assignmentFor encodes an assignment in the version of a valid subscription, as Kafka does. Versions 0 to 3 have the same fields.
+func assignmentFor(subscription []byte, list []TopicPartition) []byte {
+	const latest = 3
+	b, version := AppendAssignment(nil, list), kbin.Reader{Src: subscription}
+	binary.BigEndian.PutUint16(b, min(version.Uint16(), latest))
+	return b
+}
+
+// hasUserData reports whether an assignment carries data from a custom assignor.
+func hasUserData(assignment []byte) bool {
+	v := kmsg.NewConsumerMemberAssignment()
+	return v.ReadFrom(assignment) == nil && len(v.UserData) > 0
 }
 
 // eachTopic calls visit once per topic, in name order, with the topic's sorted partitions.

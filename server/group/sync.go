@@ -8,8 +8,10 @@ func (g *Group) onSync(now int64, e *Sync) {
 	case err != nil:
 	case g.state == Empty:
 		err = ErrUnknownMember
-	case e.Generation != g.generation:
+	case e.Generation != g.generationOf(m):
 		err = ErrIllegalGeneration
+	case m.formerEpoch != 0: // the member was not told the group's protocol
+		err = ErrRebalance
 	case e.ProtocolType != "" && e.ProtocolType != g.protocolType, e.Protocol != "" && e.Protocol != g.protocol:
 		err = ErrInconsistentProtocol
 	case g.state == Preparing:
@@ -45,13 +47,16 @@ func (g *Group) onSync(now int64, e *Sync) {
 
 func (g *Group) store(md *Metadata) (seq uint64) {
 	g.lastSeq++
-	g.out = append(g.out, Store{Seq: g.lastSeq, Metadata: md})
+	g.out = append(g.out, Store{Seq: g.lastSeq, Metadata: md, Records: tombstones(g.obsolete)})
 	return g.lastSeq
 }
 
 // onStored handles the result of writing the group's metadata to the log. It sends the stored assignment to
 // the members that wait in SyncGroup, or starts a rebalance if the write failed.
 func (g *Group) onStored(now int64, e *Stored) {
+	if e.Err == nil {
+		g.obsolete = nil
+	}
 	if r, waits := g.deferred[e.Seq]; waits {
 		delete(g.deferred, e.Seq)
 		g.idStored(now, e)
@@ -79,7 +84,7 @@ func (g *Group) onStored(now int64, e *Stored) {
 	g.enter(now, Stable)
 	for _, id := range g.order {
 		m := g.members[id]
-		m.assignment = next[id]
+		m.assign(next[id])
 		if m.sync != 0 {
 			m.keepAlive(now)
 			g.replySync(m.sync, m)

@@ -65,6 +65,9 @@ type Config struct {
 	// ConsumerHeartbeat and ConsumerSession are the heartbeat interval and the session timeout in the
 	// consumer protocol, where the server sets them instead of the member. Default 5 s and 45 s.
 	ConsumerHeartbeat, ConsumerSession time.Duration
+	// UpgradeForgetsOwners disables a safeguard, so that tests can show that they notice: Group.Upgrade
+	// treats all partitions as free.
+	UpgradeForgetsOwners bool
 }
 
 // The defaults of Config.MinSession and Config.MaxSession.
@@ -209,8 +212,9 @@ type Joined struct {
 	Metadata           []byte
 }
 
-// Store requests a write to __consumer_offsets: Metadata for a classic Group, or Records for a ConsumerGroup. The
-// caller must perform the writes in order, and report each result in a Stored event with the same Seq.
+// Store requests a write to __consumer_offsets: Metadata for a classic Group, or Records for a ConsumerGroup, or both
+// after a Downgrade. The caller must perform each write atomically and in order, and report its result in a Stored event
+// with the same Seq.
 type Store struct {
 	Seq      uint64
 	Metadata *Metadata

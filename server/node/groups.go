@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // newCoordinator makes the coordinator of the groups whose log this node leads.
@@ -21,7 +22,11 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, InitialPartitions: initial,
 		Logger: n.log.With("part", "groups"), StoresKnownPartitions: n.broker.StoresKnownPartitions, MaxBytes: int64(n.cfg.ClientStateBytes),
-		Group: group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
+		Group: group.Config{
+			InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout,
+			UpgradeForgetsOwners: n.o.Tuning.GroupUpgradeForgetsOwners,
+		},
+		StoresMixedGroups: func() bool { return metadata.Allows(format.MixedGroups) },
 		IsRestoring: func(id server.TopicID) bool {
 			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()
 		},

@@ -145,6 +145,8 @@ type Tuning struct {
 	SkipsDeletedRecords bool
 	// GroupsSkipAddedPartitions applies a group's start to partitions that are newer than it, for the same purpose.
 	GroupsSkipAddedPartitions bool
+	// GroupUpgradeForgetsOwners is group.Config.UpgradeForgetsOwners, for the same purpose.
+	GroupUpgradeForgetsOwners bool
 	// MirrorInterval is the time between a mirror's synchronizations of metadata.
 	MirrorInterval time.Duration
 	// FenceLease is how long the fence of a lost standby lasts.

@@ -3,9 +3,11 @@ package coordinator_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -17,6 +19,8 @@ type protocolWorld struct {
 	ctx context.Context
 	n   *servertest.Node
 	c   *coordinator.Coordinator
+	// agreed is set once the cluster may store mixed groups.
+	agreed bool
 }
 
 // reopen has a new coordinator, which has only the log.
@@ -25,7 +29,7 @@ func (w *protocolWorld) reopen() {
 	if w.c != nil {
 		w.c.Close()
 	}
-	w.c = start(w.T, w.n, coordinator.Options{})
+	w.c = start(w.T, w.n, coordinator.Options{StoresMixedGroups: func() bool { return w.agreed }})
 }
 
 func (w *protocolWorld) commit(member string, generation int32, offset int64) {
@@ -49,7 +53,7 @@ func (w *protocolWorld) kept(want int64) {
 func (w *protocolWorld) join(id string) (group.Reply, error) {
 	return w.c.Join(w.ctx, "g", group.Join{
 		MemberID: id, NewID: "old", ProtocolType: "consumer", Session: 20 * time.Second, Rebalance: 20 * time.Second,
-		Protocols: []group.Protocol{{Name: "range"}},
+		Protocols: []group.Protocol{{Name: "range", Metadata: (&group.Subscription{Topics: []string{"t"}}).Append(nil)}},
 	})
 }
 
@@ -66,7 +70,7 @@ func (w *protocolWorld) classic() int32 {
 	return r.Generation
 }
 
-// A group changes its protocol while it is empty, there and back, and keeps its
+// Until all nodes are upgraded, a group changes its protocol only while it is empty. It keeps its
 // offsets over it and over new coordinators. A classic member that comes back
 // with its old id when nobody is left is sent to join anew: clients that are
 // told of another protocol give up.
@@ -75,7 +79,7 @@ func TestProtocolChangesKeepOffsets(t *testing.T) {
 	w.reopen()
 	w.commit("old", w.classic(), 5)
 	_, err := w.c.ConsumerHeartbeat(w.ctx, "g", consumerJoin("new", "t"))
-	if !errors.Is(err, group.ErrInconsistentProtocol) {
+	if !errors.Is(err, group.ErrInconsistentProtocol) || !strings.Contains(err.Error(), "until all nodes are upgraded") {
 		t.Fatalf("a consumer beside a classic member: %v", err)
 	}
 	if _, err := w.c.Leave(w.ctx, "g", group.Leave{MemberID: "old"}); err != nil {
@@ -103,4 +107,49 @@ func TestProtocolChangesKeepOffsets(t *testing.T) {
 	w.commit("old", w.classic(), 9)
 	w.reopen()
 	w.kept(9)
+}
+
+// A group with members is upgraded and downgraded, and a new coordinator continues after each step. Once
+// the group is deleted, none of its records bring it back.
+func TestLiveProtocolChangesAreReplayed(t *testing.T) {
+	w := &protocolWorld{T: t, ctx: within(t, 60*time.Second), n: servertest.Start(t, servertest.Unchecked()), agreed: true}
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	replayed := func(consumer bool, state group.State, members int) {
+		t.Helper()
+		must(nil, w.c.Commit(w.ctx, coordinator.Committer{Group: "barrier", Generation: -1}, // follows the group's writes
+			map[group.TopicPartition]group.Commit{{Topic: "t"}: {}}))
+		w.reopen()
+		md, err := w.c.Describe(w.ctx, "g")
+		if err != nil || (md.Consumer != nil) != consumer || md.State != state || len(md.Members) != members {
+			t.Fatalf("%+v %v", md, err)
+		}
+	}
+	must(w.n.Broker.CreateTopic(w.ctx, server.TopicSpec{Name: "t", Partitions: 2}))
+	w.reopen()
+	generation := w.classic()
+	must(w.c.ConsumerHeartbeat(w.ctx, "g", consumerJoin("new", "t")))
+	replayed(true, group.Reconciling, 2)
+	w.commit("old", generation, 5)
+	joined, err := w.join("old")
+	must(nil, err)
+	replayed(true, group.Stable, 2)
+	synced, err := w.c.Sync(w.ctx, "g", group.Sync{MemberID: "old", Generation: joined.Generation})
+	if assigned, _ := group.ParseAssignment(synced.Assignment); err != nil || len(assigned) != 1 {
+		t.Fatalf("the classic member has %v: %v", assigned, err)
+	}
+	must(w.c.ConsumerHeartbeat(w.ctx, "g", group.ConsumerHeartbeat{MemberID: "new", Epoch: group.LeaveEpoch, Rebalance: -1}))
+	replayed(false, group.Preparing, 1)
+	w.kept(5)
+	w.commit("old", joined.Generation, 7)
+	must(w.c.Leave(w.ctx, "g", group.Leave{MemberID: "old"}))
+	must(nil, w.c.Delete(w.ctx, "g"))
+	w.reopen()
+	if md, err := w.c.Describe(w.ctx, "g"); !errors.Is(err, group.ErrUnknownGroup) {
+		t.Fatalf("%+v %v", md, err)
+	}
 }

@@ -75,9 +75,7 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 	wait.Until(t, "one member has all partitions", func() bool { return len(a.partitions()) == 4 })
 }
 
-// An HTTP member does not get into a group whose members speak the consumer
-// protocol, and is told so; once they have left, it goes on where they stopped,
-// and the group is a classic one, which they in turn do not get into.
+// An HTTP member joins a group of the consumer protocol, and continues where the last Kafka member stops.
 func TestConsumerGroupAndHTTP(t *testing.T) {
 	parallel(t)
 	n := Start(t, WithConfig(func(c *config.Config) { c.GroupInitialDelay = 0 }))
@@ -85,11 +83,8 @@ func TestConsumerGroupAndHTTP(t *testing.T) {
 	r := newConsumer(t, n)
 	wait.Until(t, "4 records", func() bool { values, _ := r.times(); return values == 4 })
 	w := newWorker(t, "session_ms", 8000)
-	p := w.try(n, 0, "").want(t, 409).problem(t)
-	if p.Code != "inconsistent_protocol" || p.Outcome != "not_applied" {
-		t.Errorf("an HTTP member among consumers: %+v", p)
-	}
-	if g := seeGroup(t, n); len(g.Members) != 1 || g.Members[0].Protocol != "kafka" {
+	w.poll(n, 0)
+	if g := seeGroup(t, n); len(g.Members) != 2 || g.Members[0].Protocol == g.Members[1].Protocol {
 		t.Errorf("%+v", g)
 	}
 	r.stop()

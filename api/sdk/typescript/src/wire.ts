@@ -305,7 +305,7 @@ export interface components {
             error?: string;
         };
         /**
-         * @description The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
+         * @description The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
          * @enum {string}
          */
         GroupType: "classic" | "consumer";

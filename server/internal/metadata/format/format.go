@@ -95,6 +95,9 @@ const (
 	ParkedJobs Feature = 8
 	// KnownPartitions is the tagged field of an offset record that tells which partitions are new to its group.
 	KnownPartitions Feature = 8
+	// MixedGroups are classic members in a group of the consumer protocol, and classic groups without a leader. An older
+	// coordinator would reject those members, and never finish the rebalance of such a group.
+	MixedGroups Feature = 8
 	// LinkedAppends are forwarded appends that name their predecessor (partition.Link). They are not
 	// stored, but an older leader would reject them as malformed.
 	LinkedAppends Feature = 8

@@ -86,7 +86,7 @@ The group's state, as in Kafka:
 
 GroupType: TypeAlias = Literal["classic", "consumer"]
 """
-The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
+The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
 """
 
 
