@@ -61,6 +61,7 @@ func (o *oracle) consumers() {
 	o.statics()
 	o.regexes()
 	o.conversions()
+	o.migration()
 }
 
 // consumerFaults are heartbeats that no group takes.
@@ -164,25 +165,18 @@ func (o *oracle) regexes() {
 	})
 }
 
-// conversions are members of one protocol that come to a group of the other.
+// conversions are members of one protocol that come to an empty group of the other.
 func (o *oracle) conversions() {
 	b := beats{o: o, group: "cc"}
 	b.send("consumer", "m1", joins)
-	join := func(v int16) kmsg.Request { return joinGroup(b.name(0), "") }
-	o.each("consumers'", func(_ *side, v int16) kmsg.Request { return join(v) })
-	o.each("consumers', as one of them", func(_ *side, v int16) kmsg.Request { return joinGroup(b.name(0), "m1") })
 	b.send("consumer leaves", "m1", epoch(-1))
 	o.each("consumers' that is empty", func(_ *side, v int16) kmsg.Request {
 		if v != 3 {
 			return nil // it joins at once, without being given an id first
 		}
-		return join(v)
+		return joinGroup(b.name(0), "")
 	}, func(s *side, v int16, resp kmsg.Response) {
 		s.noted["member "+b.name(0)] = member{id: resp.(*kmsg.JoinGroupResponse).MemberID}
-	})
-	b.send("into a classic group", "m1", func(s *side, req *kmsg.ConsumerGroupHeartbeatRequest) {
-		joins(s, req)
-		req.Group = b.name(0)
 	})
 	b.send("of a classic group", "m1", func(_ *side, req *kmsg.ConsumerGroupHeartbeatRequest) {
 		req.Group, req.MemberEpoch = b.name(0), 1

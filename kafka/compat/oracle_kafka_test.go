@@ -37,7 +37,6 @@ group.share.assignment.interval.ms=0
 group.initial.rebalance.delay.ms=0
 group.consumer.min.assignment.interval.ms=0
 group.consumer.assignment.interval.ms=0
-group.consumer.migration.policy=disabled
 auto.create.topics.enable=false
 log.message.timestamp.after.max.ms=3600000
 `

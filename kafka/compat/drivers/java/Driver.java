@@ -3,6 +3,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
@@ -10,6 +11,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.CooperativeStickyAssignor;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -37,7 +39,7 @@ record Driver(String broker, String topic) {
             switch (words[0]) {
                 case "read" -> read(words.length > 2 ? words[2] : "");
                 case "copy" -> copy(words[2]);
-                case "join" -> join(topic, words[2], List.of(words[3].split(",")));
+                case "join" -> join(topic, words[2], List.of(words[3].split(",")), words.length > 4 ? words[4] : "");
                 case "leave" -> LEAVING.add(topic);
                 default -> throw new IllegalArgumentException("unknown command " + words[0]);
             }
@@ -70,12 +72,15 @@ record Driver(String broker, String topic) {
         }
     }
 
-    private void join(String group, String protocol, List<String> topics) {
-        Map<String, Object> config = Map.of("bootstrap.servers", broker, "group.id", group, "group.protocol", protocol,
-            "isolation.level", "read_committed", "auto.offset.reset", "earliest");
+    private void join(String group, String protocol, List<String> topics, String assignor) {
+        var config = new HashMap<String, Object>(Map.of("bootstrap.servers", broker, "group.id", group, "group.protocol", protocol,
+            "isolation.level", "read_committed", "auto.offset.reset", "earliest"));
+        if (protocol.equals("classic") && assignor.equals("cooperative-sticky")) {
+            config.put("partition.assignment.strategy", CooperativeStickyAssignor.class.getName());
+        }
         try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(topics);
-            while (!LEAVING.contains(group)) {
+            while (!LEAVING.remove(group)) {
                 for (ConsumerRecord<byte[], byte[]> r : consumer.poll(POLL)) {
                     String name = group + "/" + r.topic() + "/" + r.partition();
                     System.out.println(name + " record " + r.offset() + " " + hex(r.key()) + " " + hex(r.value()));

@@ -52,13 +52,15 @@ def copy(broker: str, topic: str, output: str) -> None:
                 producer.commit_transaction()
 
 
-def join(broker: str, group: str, protocol: str, topics: str) -> None:
+def join(broker: str, group: str, protocol: str, topics: str, assignor: str = "") -> None:
     config = {
         "bootstrap.servers": broker, "group.id": group, "group.protocol": protocol,
         "isolation.level": "read_committed", "auto.offset.reset": "earliest",
         # Otherwise close stores the offsets of prefetched transaction markers, which skips the records before them.
         "enable.auto.offset.store": False,
     }
+    if protocol == "classic" and assignor:
+        config["partition.assignment.strategy"] = assignor
     with closing(Consumer(config)) as consumer:
         consumer.subscribe(topics.split(","))
         while group not in leaving:
@@ -70,6 +72,7 @@ def join(broker: str, group: str, protocol: str, topics: str) -> None:
                 continue
             report(f"{group}/{message.topic()}/{message.partition()}", message.offset(), message.key(), message.value())
             consumer.store_offsets(message)
+    leaving.remove(group)
     report_left(group)
 
 
