@@ -200,6 +200,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 	index.RunRecords, index.HashBits, index.Interval = r.plan.indexRecords, r.plan.hashBits, time.Duration(r.paced(50))*time.Millisecond
 	tuning.ScheduleMutation.OmitsKey = mutations()[r.plan.mutation].omitsScheduleKey
 	tuning.GroupsSkipAddedPartitions = mutations()[r.plan.mutation].skipsAddedPartitions
+	tuning.GroupUpgradeForgetsOwners = mutations()[r.plan.mutation].upgradeForgetsOwners
 	for _, change := range changes {
 		change(&tuning)
 	}

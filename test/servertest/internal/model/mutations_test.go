@@ -22,6 +22,7 @@ type mutation struct {
 	sweepIgnoresChains, restoreSkipsPartitions bool
 	skipsAddedPartitions, verifySkipsObjects   bool
 	skipsDeletedRecords, mergeSkipsSource      bool
+	upgradeForgetsOwners                       bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
 	operations, faults, violation              string
@@ -59,6 +60,7 @@ func mutations() map[string]mutation {
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"skips-added-partitions": {skipsAddedPartitions: true, operations: "growth", faults: "crash", violation: "incomplete reader"},
+		"upgrade-forgets-owners": {upgradeForgetsOwners: true, operations: "group-migration", faults: "crash", violation: "two owners"},
 
 		"trusts-key-hashes":   ofKeys(partition.Mutation{KeyHashOnly: true}, "expect-offset", "wrong key condition"),
 		"ignores-recent-keys": ofKeys(partition.Mutation{NoRecentKeys: true}, "expect-offset", "wrong key condition"),

@@ -30,6 +30,7 @@ func operations() map[string]operation {
 		"sequence":          {2 * feedPartitions, sequencedAppends},
 		"stream":            {1 + 3*feedPartitions, streamClients},
 		"group":             {4, groupClients},
+		"group-migration":   {4, migratingMembers},
 		"resize":            {resizedPartitions, resizes},
 		"group-offsets":     {1, groupCommits},
 		"keys":              {4, keyClients},

@@ -36,6 +36,7 @@ type run struct {
 	tasks    *taskModel
 	readers  *readers
 	group    *groupModel
+	owners   ownerModel
 	backups  []savedBackup // written by the backup operation, read after it has stopped
 	points   []savedBackup // likewise, by the restore-point operation
 	copies   []*topicCopy  // likewise, by the topic-restore operation
