@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/firstbyte"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // kafkaServer listens to Kafka clients.
@@ -54,7 +55,7 @@ func (n *Node) serveKafka() {
 		Logger: n.log.With("part", "kafka"), Registry: n.registry,
 		Tracer:   n.tracing.Tracer(),
 		Limits:   kafka.Limits{InFlightBytes: int64(n.cfg.MaxInFlightBytes)},
-		Settings: n.kafkaSettings(), ClusterSettings: n.kafkaReplicationSettings, Security: judge, Standbys: n.mirrors,
+		Settings: n.kafkaSettings(), ClusterSettings: n.kafkaClusterSettings, Security: judge, Standbys: n.mirrors,
 	})
 	s.done = make(chan error, len(s.entrances))
 	for _, e := range s.entrances {
@@ -143,10 +144,15 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 	}
 }
 
-// kafkaReplicationSettings are the defaults that follow the size of the cluster. Tools pass them to CreateTopics.
-func (n *Node) kafkaReplicationSettings() []kafka.Setting {
+// kafkaClusterSettings follow the size and version of the cluster. Tools pass the replication defaults to CreateTopics.
+func (n *Node) kafkaClusterSettings() []kafka.Setting {
 	factor, minISR := n.broker.ReplicationDefaults()
+	migration := "disabled"
+	if metadata, _, _ := n.broker.Internals(); metadata.Allows(format.MixedGroups) {
+		migration = "bidirectional"
+	}
 	return []kafka.Setting{
+		{Name: "group.consumer.migration.policy", Value: migration, Type: kmsg.ConfigTypeString},
 		{Name: "default.replication.factor", Value: strconv.Itoa(factor), Type: kmsg.ConfigTypeInt, Set: n.cfg.DefaultReplicationFactor > 0},
 		{Name: "min.insync.replicas", Value: strconv.Itoa(minISR), Type: kmsg.ConfigTypeInt, Set: n.cfg.MinInsyncReplicas > 0},
 	}
