@@ -5,6 +5,9 @@ import (
 	"testing"
 	"testing/cryptotest"
 	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // Followers that are told that the leader is down (Core.Gone) elect a new leader within a few ticks,
@@ -99,4 +102,41 @@ func TestRefusedConnectionsStartAnElection(t *testing.T) {
 			}
 		}
 	})
+}
+
+// No refused connection tells the learner, and it has no election timeout.
+func TestLearnerForgetsAStoppedController(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, 2, 3)
+		c.static(1, 2, 3)
+		c.newAddr(4)
+		learner := c.mustStart(4, nil, c.addrs[1])
+		waitReady(t, learner.Node)
+		for id := range NodeID(3) {
+			c.stop(id + 1)
+		}
+		wait.Until(t, "the learner knows no controller", func() bool { return learner.Status().Leader == 0 })
+	})
+}
+
+func TestLearnerKeepsASlowController(t *testing.T) {
+	voters := []uint64{11, 22, 33}
+	from := func(id uint64, leader NodeID) []helloResponse {
+		return []helloResponse{{Self: meta.Member{RaftID: id}, Leader: leader, Electors: voters}}
+	}
+	for name, c := range map[string]struct {
+		own       uint64
+		responses []helloResponse
+		lost      bool
+	}{
+		"nobody responds":            {44, nil, true},
+		"a voter has lost it too":    {44, from(22, 0), true},
+		"another learner follows it": {44, from(55, 1), true},
+		"a voter follows it":         {44, from(22, 1), false},
+		"this node is a voter":       {33, nil, false},
+	} {
+		if got := hasLostController(Status{RaftID: c.own, leader: 11, voters: voters}, c.responses); got != c.lost {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
 }

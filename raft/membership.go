@@ -102,6 +102,8 @@ func (n *Node) candidates() (voters, learners []candidate) {
 		c := candidate{id: id, node: n.nodeOf(id), active: n.membership.isActive(id)}
 		rack, stored := n.image.Rack(c.node)
 		c.rack, c.rackPending = rack, hasRacks && !stored
+		broker, registered := n.image.Broker(c.node)
+		c.draining, c.serving = broker.Draining, registered && broker.Live() && !broker.Draining
 		c.ready = c.active && (id == n.id().raftID ||
 			pr.State == tracker.StateReplicate && pr.Match+readyLag >= commit)
 		c.catchingUp = !c.ready && (c.active || !n.membership.canDetectInactive())
@@ -128,12 +130,40 @@ func (n *Node) reconcileVoters() {
 	if len(n.core.State().Conf.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if changes := nextVoterChange(voters, learners, n.id().raftID); changes != nil {
+	changes := nextVoterChange(voters, learners, n.id().raftID)
+	// The successor becomes a second voter and then the controller, which demotes this node.
+	if next, found := successor(voters, learners, n.id().raftID); found {
+		if len(voters) == 2 {
+			n.core.Transfer(next)
+			return
+		}
+		changes = []*pb.ConfChangeSingle{confChange(pb.ConfChangeAddNode, next)}
+	}
+	if changes != nil {
 		n.opts.Logger.Info("changing metadata voters", "changes", pb.ConfChangesToString(changes))
 		if err := n.core.ProposeConf(&pb.ConfChangeV2{Changes: changes}); err != nil {
 			n.opts.Logger.Debug("change voters", "error", err)
 		}
 	}
+}
+
+// successor returns the member that takes over from a draining controller that would otherwise be the only
+// voter. Such a controller could not be stopped, and therefore not be removed either.
+func successor(voters, learners []candidate, controller uint64) (id uint64, found bool) {
+	draining := slices.ContainsFunc(voters, func(v candidate) bool { return v.id == controller && v.draining })
+	if !draining || len(voters) > 2 || promote(voters, learners) != nil {
+		return 0, false
+	}
+	others := learners
+	if len(voters) == 2 {
+		others = voters
+	}
+	for _, c := range others {
+		if c.ready && c.serving {
+			return c.id, true
+		}
+	}
+	return 0, false
 }
 
 // nextVoterChange returns the promotions, demotions and removals to propose next, or nil. They take effect
@@ -157,6 +187,8 @@ type candidate struct {
 	active     bool // heard from recently
 	ready      bool // active and caught up
 	catchingUp bool // not ready, but active or not yet known to be down
+	draining   bool
+	serving    bool // its broker is live and not draining
 	// rackPending is true if racks are in use and the node has not yet reported whether it has one.
 	rackPending bool
 }

@@ -50,6 +50,11 @@ func (n *Node) checkRemoved(own Status, controller helloResponse) error {
 			"or with an empty one if that is lost (docs/operations/CLUSTER.md#replace-a-disk)",
 			errReplaced, n.opts.NodeID, controller.Members[i].Addr)
 	}
+	if n.opts.Rejoin {
+		// The process stays up, because a supervisor would restart it, which would undo the removal.
+		return fmt.Errorf("%w: stop node %d and leave it stopped. It has --rejoin, so a restart adds it again, without its old replicas",
+			errRemoved, n.opts.NodeID)
+	}
 	return fmt.Errorf("%w: leave node %d stopped, or restart it with --rejoin to add it again, without its old replicas",
 		errRemoved, n.opts.NodeID)
 }

@@ -96,6 +96,7 @@ func TestRunningNodeReportsThatItWasRemoved(t *testing.T) {
 		wait.Until(t, "it reports the removal, and no controller", func() bool {
 			return errors.Is(learner.Waiting(), errRemoved) && learner.Status().Leader == 0
 		})
+		wantText(t, learner.Waiting(), errRemoved, "stop node 4", "a restart adds it again")
 	})
 }
 
@@ -129,5 +130,40 @@ func TestCheckRemovedNeedsACurrentController(t *testing.T) {
 		if err := n.checkRemoved(c.own, c.controller); (err != nil) != c.removed {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// The cluster shrinks from three nodes to one, and the controller is the second to go.
+func TestDrainingControllerGivesUpTheOnlyVote(t *testing.T) {
+	for name, early := range map[string]bool{"drained as the only voter": false, "drained as one of three": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, 1, 2, 3)
+				c.static(1, 2, 3)
+				first := c.nodes[1].Node
+				propose(t, first, register(1))
+				propose(t, first, register(2))
+				votes := func(id NodeID) func() bool {
+					return func() bool { return slices.Equal(first.Status().Voters, []NodeID{id}) }
+				}
+				remove := func(id NodeID) {
+					c.stop(id)
+					if err := first.RemoveNode(t.Context(), id); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := first.TransferController(t.Context(), 2); err != nil {
+					t.Fatal(err)
+				}
+				if !early {
+					remove(3)
+					wait.Until(t, "only node 2 votes", votes(2))
+				}
+				propose(t, first, &meta.DrainBroker{ID: 2, Draining: true})
+				remove(3)
+				wait.Until(t, "only node 1 votes", votes(1))
+				remove(2)
+			})
+		})
 	}
 }

@@ -122,6 +122,8 @@ func (n *Node) discoverPeers() {
 				n.Gone(own.leader) // so that the node reports no controller
 				return
 			}
+		} else if !n.heard.Load() && hasLostController(own, responses) {
+			n.Gone(own.leader)
 		}
 		err := n.checkStranded(responses)
 		if err == nil {
@@ -132,6 +134,13 @@ func (n *Node) discoverPeers() {
 			logged = true
 		}
 	}
+}
+
+// hasLostController reports whether a learner should forget a controller that is silent and does not respond.
+// Voters have the election timeout for that, which allows for slow disks, so a learner follows their judgment.
+func hasLostController(own Status, responses []helloResponse) bool {
+	follows := func(g helloResponse) bool { return g.Leader != 0 && slices.Contains(g.Electors, g.Self.RaftID) }
+	return own.leader != 0 && !slices.Contains(own.voters, own.RaftID) && !slices.ContainsFunc(responses, follows)
 }
 
 // checkStranded returns ErrStranded if too many voters have lost their logs for a majority ever to form

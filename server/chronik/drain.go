@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 
 // drainEvery is how often a draining is looked at.
 const drainEvery = 250 * time.Millisecond
+
+// voteTimeout is how long a drained node may take to hand over the only vote, which needs a few seconds.
+const voteTimeout = 20 * time.Second
 
 // ClusterDrainCmd drains a node, or ends that.
 type ClusterDrainCmd struct {
@@ -105,7 +109,51 @@ func (c ClusterDrainCmd) drain(ctx context.Context, api *client.Client, out io.W
 	if err != nil {
 		return n, err
 	}
-	return c.await(ctx, api, out, n)
+	n, err = c.await(ctx, api, out, n)
+	if err != nil || !c.Replicas {
+		return n, err
+	}
+	n.Voter, err = c.awaitQuorum(ctx, api)
+	return n, err
+}
+
+// awaitQuorum waits until the cluster can have a controller without the node, because its removal needs one.
+func (c ClusterDrainCmd) awaitQuorum(ctx context.Context, api *client.Client) (voter bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	var reason error
+	for {
+		cluster, err := api.Cluster(ctx)
+		switch {
+		case err == nil:
+			reason = checkQuorumWithout(cluster, c.Node)
+		case reason == nil || ctx.Err() == nil:
+			return false, fmt.Errorf("check the metadata quorum: %w", err)
+		}
+		if reason == nil {
+			return slices.Contains(cluster.Raft.Voters, c.Node), nil
+		}
+		select {
+		case <-time.After(drainEvery):
+		case <-ctx.Done():
+			return true, reason
+		}
+	}
+}
+
+// checkQuorumWithout returns an error unless a majority of the voters is alive without the node.
+func checkQuorumWithout(cluster client.Cluster, id int32) error {
+	voters, left := cluster.Raft.Voters, 0
+	for _, n := range cluster.Nodes {
+		if n.ID != id && n.Alive && slices.Contains(voters, n.ID) {
+			left++
+		}
+	}
+	if !slices.Contains(voters, id) || 2*left > len(voters) {
+		return nil
+	}
+	return fmt.Errorf("node %d holds no replicas, but do not stop it: without it, %d of the %d voter(s) are alive, and there would "+
+		"be no controller. Start the nodes that are down, end other drains, and run this command again", id, left, len(voters))
 }
 
 // mind tells what is lost when no node is left for a third copy, and asks a

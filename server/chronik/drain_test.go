@@ -85,3 +85,35 @@ func TestDrainWaitRepeatsARequestThatTimedOut(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainWaitsUntilTheQuorumCanDoWithoutTheNode(t *testing.T) {
+	var voters atomic.Pointer[[]string] // one for each request; the last one stays
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		body := `{"id":2,"draining":true}`
+		if r.URL.Path == "/v1/cluster" {
+			list := *voters.Load()
+			voters.Store(new(list[min(1, len(list)-1):]))
+			body = `{"nodes":[{"id":1,"alive":true},{"id":2,"alive":true},{"id":3},{"id":4,"alive":true}],"raft":{"voters":` + list[0] + `}}`
+		}
+		_, _ = io.WriteString(w, body)
+	}))
+	defer node.Close()
+	t.Setenv("CHRONIK_SERVER", node.URL)
+	for _, c := range []struct {
+		voters, timeout string
+		code            int
+		want            string
+	}{
+		{"[1,2,4]", "0s", 0, "is drained"},
+		{"[2] [2] [1]", "0s", 0, "is drained"},
+		{"[2]", "200ms", 1, "0 of the 1 voter(s)"},
+		{"[1,2,3]", "200ms", 1, "1 of the 3 voter(s)"},
+	} {
+		voters.Store(new(strings.Fields(c.voters)))
+		got := chronik(t, "", "cluster", "drain", "2", "--replicas", "--wait", "--timeout", c.timeout)
+		if got.code != c.code || !strings.Contains(got.err, c.want) {
+			t.Errorf("%s: %+v", c.voters, got)
+		}
+	}
+}
