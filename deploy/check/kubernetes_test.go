@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -31,11 +32,15 @@ func (c *controlPlane) namespace(t *testing.T, name string) *namespace {
 }
 
 func (n *namespace) helm(verb, chart, values string) error {
-	args := []string{verb, "c", chart, "--namespace", n.name, "--set", values, "--timeout", "2m"}
+	args := []string{verb, "c", chart, "--set", values, "--timeout", "2m"}
 	if verb == "upgrade" {
 		args = append(args, "--reuse-values")
 	}
-	_, err := output(n.command(n.t, n.program, args...))
+	return n.run(args...)
+}
+
+func (n *namespace) run(args ...string) error {
+	_, err := output(n.command(n.t, n.program, append(args, "--namespace", n.name)...))
 	return err
 }
 
@@ -77,7 +82,10 @@ func TestOnKubernetes(t *testing.T) {
 	}
 	t.Parallel()
 	c := startControlPlane(t)
-	for name, test := range map[string]func(*namespace){"upgrade": testUpgrade, "values": testNewValues} {
+	for name, test := range map[string]func(*namespace){
+		"upgrade": testUpgrade, "values": testNewValues,
+		"superseded": testSupersededJob, "subcharts": testTwoSubcharts,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(c.namespace(t, name))
@@ -99,6 +107,7 @@ func testUpgrade(n *namespace) {
 	n.pod("c-more-4")
 	set, claim := await[appsv1.StatefulSet](t, n.controlPlane, n.sets+"c"), n.claim("c-more-4")
 
+	n.rejects("founders=4", "Set founders=3")
 	n.mustHelm("upgrade", chartDir, "replicas=3,podLabels.team=a")
 	if upgraded := await[appsv1.StatefulSet](t, n.controlPlane, n.sets+"c"); upgraded.UID != set.UID || upgraded.Spec.Template.Labels["team"] != "a" {
 		t.Errorf("the upgrade left %v", upgraded)
@@ -145,7 +154,7 @@ func testNewValues(n *namespace) {
 			"serviceAccount.create=true,serviceAccount.annotations.role=b,service.annotations.scheme=c,"+
 			"apply.file=topics: [],apply.secrets={users},apply.envFrom[0].secretRef.name=passwords")
 	}()
-	if err := n.finishJob(corev1.PodSucceeded, done); err != nil {
+	if err := n.finishJob(`{"phase":"Succeeded"}`, done); err != nil {
 		t.Fatal(err)
 	}
 	if pod := n.pod("log-1"); pod.Spec.ServiceAccountName != "log" || *pod.Spec.Priority != 1000 || pod.Labels["team"] != "a" {
@@ -158,36 +167,78 @@ func testNewValues(n *namespace) {
 	}
 
 	go func() { done <- n.helm("upgrade", chartDir, "apply.file=topic: []") }()
-	if err := n.finishJob(corev1.PodFailed, done); err == nil || !strings.Contains(err.Error(), "log-apply") {
+	if err := n.finishJob(failedPod(1), done); err == nil || !strings.Contains(err.Error(), "log-apply") {
 		t.Errorf("after a failed Job, the upgrade returned %v", err)
 	}
+	if job := await[batchv1.Job](t, n.controlPlane, n.jobs+"log-apply"); len(job.Status.Conditions) == 0 ||
+		job.Status.Conditions[0].Reason != batchv1.JobReasonPodFailurePolicy {
+		t.Errorf("an invalid file did not fail the Job at once: %v", job.Status)
+	}
+}
+
+// Helm times out and leaves the Job running. Whatever comes next must stop it.
+func testSupersededJob(n *namespace) {
+	n.mustHelm("install", chartDir, "insecure=true")
+	for _, next := range [][]string{{"rollback", "c", "1"}, {"upgrade", "c", chartDir, "--set", "insecure=true"}, {"uninstall", "c"}} {
+		if n.run("upgrade", "c", chartDir, "--set", "insecure=true,apply.file=a", "--timeout", "1s") == nil {
+			n.t.Fatal("Helm did not wait for the Job")
+		}
+		pod := n.jobPod()
+		if next[0] == "uninstall" {
+			// The nodes rejected the file, which is no reason to give up.
+			n.must(n.t, "PATCH "+n.core+"/pods/"+pod+"/status", `{"status":`+failedPod(0)+`}`)
+			job := await(n.t, n.controlPlane, n.jobs+"c-apply", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
+			if len(job.Status.Conditions) > 0 {
+				n.t.Errorf("the Job does not retry: %v", job.Status.Conditions)
+			}
+		}
+		if err := n.run(next...); err != nil {
+			n.t.Fatal(err)
+		}
+		n.awaitDeleted(n.jobs + "c-apply")
+		n.awaitDeleted(n.core + "/pods/" + pod)
+	}
+}
+
+// YAML reads both names as booleans.
+func testTwoSubcharts(n *namespace) {
+	t := n.t
+	parent := t.TempDir()
+	writeFile(t, parent+"/Chart.yaml", []byte("{apiVersion: v2, name: shop, version: 1.0.0}"), 0o600)
+	for _, name := range []string{"a", "b"} {
+		writeFile(t, parent+"/charts/"+name+"/Chart.yaml", []byte("{apiVersion: v2, name: "+name+", version: 1.0.0}"), 0o600)
+		if err := os.CopyFS(parent+"/charts/"+name+"/charts/chronik", os.DirFS(chartDir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.mustHelm("install", parent, "a.chronik.insecure=true,a.chronik.fullnameOverride=on,b.chronik.insecure=true,b.chronik.fullnameOverride=off,"+
+		"b.chronik.founders=1,b.chronik.clusterId="+clusterID)
+	n.mustHelm("upgrade", parent, "a.chronik.podLabels.team=a")
+	if err := n.helm("upgrade", parent, "b.chronik.fullnameOverride=log"); err == nil || !strings.Contains(err.Error(), "StatefulSet off") {
+		t.Errorf("renaming returned %v", err)
+	}
+}
+
+// failedPod is the status of a pod in which apply has failed, and the check of the file has the exit code.
+func failedPod(check int) string {
+	return fmt.Sprintf(`{"phase":"Failed","containerStatuses":[{"name":"apply","state":{"terminated":{"exitCode":1}}},
+		{"name":"check","state":{"terminated":{"exitCode":%d}}}]}`, check)
+}
+
+// jobPod returns the name of the Job's pending pod.
+func (n *namespace) jobPod() string {
+	n.t.Helper()
+	return await(n.t, n.controlPlane, n.core+"/pods?labelSelector=job-name&fieldSelector=status.phase=Pending",
+		func(pods *corev1.PodList) bool { return len(pods.Items) > 0 }).Items[0].Name
 }
 
 // finishJob ends the pod of the Job in place of a kubelet, and returns Helm's result.
-func (n *namespace) finishJob(phase corev1.PodPhase, helm <-chan error) (err error) {
-	t := n.t
-	t.Helper()
-	var pod corev1.Pod
-	until(t, "the Job has a pod", func() bool {
-		var pods corev1.PodList
-		if len(helm) > 0 {
-			t.Fatalf("Helm did not wait for the Job: %v", <-helm)
-		}
-		if n.request("GET "+n.core+"/pods?labelSelector=job-name&fieldSelector=status.phase=Pending", "", &pods) != nil || len(pods.Items) == 0 {
-			return false
-		}
-		pod = pods.Items[0]
-		return true
-	})
-	if phase == corev1.PodFailed {
-		n.skipRetries(pod.Labels[batchv1.JobNameLabel])
-	}
-	n.must(t, "PATCH "+n.core+"/pods/"+pod.Name+"/status", fmt.Sprintf(`{"status":{"phase":%q}}`, phase))
-	return <-helm
-}
-
-// skipRetries saves the 30 seconds that Kubernetes waits between a Job's three attempts.
-func (n *namespace) skipRetries(job string) {
+func (n *namespace) finishJob(status string, helm <-chan error) error {
 	n.t.Helper()
-	n.must(n.t, "PATCH "+n.jobs+job, `{"spec":{"backoffLimit":0}}`)
+	pod := n.jobPod()
+	if len(helm) > 0 {
+		n.t.Fatalf("Helm did not wait for the Job: %v", <-helm)
+	}
+	n.must(n.t, "PATCH "+n.core+"/pods/"+pod+"/status", `{"status":`+status+`}`)
+	return <-helm
 }

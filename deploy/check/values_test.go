@@ -17,7 +17,7 @@ func TestApplyJob(t *testing.T) {
 	if c := render(t, chartDir, "--set", "insecure=true"); len(c.jobs)+len(c.files)+len(c.accounts) > 0 {
 		t.Error("the default values add a Job, a ConfigMap or a service account")
 	}
-	const common = "apply -f /apply --wait=240s --server=c.shop.svc.cluster.local:"
+	const common = "apply -f /apply --wait=93s --server=c.shop.svc.cluster.local:"
 	for values, want := range map[string]struct{ args, mounts string }{
 		"insecure=true,service.http=80": {common + "80", "/apply=c-apply"},
 		"insecure=true,apply.configMap=own,apply.prune=true,apply.allowDataLoss=true": {
@@ -31,10 +31,13 @@ func TestApplyJob(t *testing.T) {
 			args = append(args, "--set-file", "apply.file="+file)
 		}
 		c := render(t, chartDir, args...)
-		if own != (len(c.files) == 0) || !own && c.files[0].Data["apply.yaml"] != text {
+		pod := c.jobs[0].Spec.Template
+		if own != (len(c.files) == 0) || !own && c.files[0].Data[pod.Spec.Volumes[0].ConfigMap.Items[0].Key] != text {
 			t.Errorf("%s: the file became %v", values, c.files)
 		}
-		pod := c.jobs[0].Spec.Template
+		if deadline := *c.jobs[0].Spec.ActiveDeadlineSeconds; len(c.jobs) != 1 || deadline >= 300 {
+			t.Errorf("%s: %d Jobs; a deadline of %d s must be within Helm's default timeout", values, len(c.jobs), deadline)
+		}
 		if got := strings.Join(pod.Spec.Containers[0].Args, " "); got != want.args {
 			t.Errorf("%s: the arguments are %s", values, got)
 		}
@@ -44,6 +47,25 @@ func TestApplyJob(t *testing.T) {
 		if selects(c.budgets[0].Spec.Selector.MatchLabels, pod.Labels) ||
 			slices.ContainsFunc(c.services, func(s corev1.Service) bool { return selects(s.Spec.Selector, pod.Labels) }) {
 			t.Errorf("%s: the Job's pod counts as a node: %v", values, pod.Labels)
+		}
+	}
+}
+
+func TestApplyJobCannotMountAnotherRevisionsFile(t *testing.T) {
+	seen := map[string]bool{}
+	for _, values := range []string{"apply.file=a", "apply.file=b", "apply.file=a,apply.prune=true", "apply.file=a,apply.allowDataLoss=true"} {
+		key := render(t, chartDir, "--set", "insecure=true,"+values).jobs[0].Spec.Template.Spec.Volumes[0].ConfigMap.Items[0].Key
+		if seen[key] {
+			t.Errorf("%s: the key %s is not new", values, key)
+		}
+		seen[key] = true
+	}
+}
+
+func TestServiceAccountAutomount(t *testing.T) {
+	for values, want := range map[string]bool{"": false, ",serviceAccount.automount=true": true, ",automountServiceAccountToken=true": true} {
+		if got := *render(t, chartDir, "--set", "insecure=true"+values).sets[0].Spec.Template.Spec.AutomountServiceAccountToken; got != want {
+			t.Errorf("%q: %v", values, got)
 		}
 	}
 }

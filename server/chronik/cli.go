@@ -54,6 +54,7 @@ type CLI struct {
 	Completion  CompletionCmd  `cmd:"" help:"Print a shell completion script."`
 	Version     VersionCmd     `cmd:"" help:"Print the version."`
 	Names       NamesCmd       `cmd:"" name:"__names" hidden:"" help:"Names for completion."`
+	CheckFiles  CheckFilesCmd  `cmd:"" name:"__check-files" hidden:"" help:"Check the files of apply without a cluster."`
 }
 
 // Help is the end of "chronik --help".

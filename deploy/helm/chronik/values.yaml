@@ -27,7 +27,7 @@ image:
 # and run "chronik cluster remove N". Its claim is kept, and a later scale-up reuses it.
 replicas: 3
 
-# The number of nodes that form the initial cluster. Do not change it after the first start.
+# The number of nodes that form the initial cluster. It cannot be changed after the installation.
 founders: 3
 
 # The ID of the running cluster, from "chronik cluster id". Leave it empty for the first
@@ -57,6 +57,7 @@ serviceAccount:
   create: false
   name: ""  # default: the StatefulSet's name with "create", otherwise the namespace's default account
   annotations: {}
+  automount: false  # the same as automountServiceAccountToken
 
 # Mount the token of the pods' service account and the cluster's CA
 # certificate at /var/run/secrets/kubernetes.io/serviceaccount. Nodes need them only to
@@ -155,8 +156,8 @@ apply:
   # The command's --prune and --allow-data-loss.
   prune: false
   allowDataLoss: false
-  # How long each of three attempts waits for the cluster, in seconds.
-  wait: 240
+  # How long the Job may run, with all retries, in seconds. Keep it below Helm's --timeout, which defaults to 300.
+  timeout: 280
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}

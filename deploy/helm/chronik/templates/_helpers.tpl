@@ -5,7 +5,7 @@
 {{- /* The override also tells apart two clusters of one parent chart. */ -}}
 {{- define "chronik.selector" -}}
 app.kubernetes.io/name: chronik
-app.kubernetes.io/instance: {{ .Values.fullnameOverride | default .Release.Name }}
+app.kubernetes.io/instance: {{ .Values.fullnameOverride | default .Release.Name | quote }}
 {{- end -}}
 
 {{- define "chronik.labels" -}}
@@ -110,7 +110,7 @@ This fills in the values that an earlier chart lacks; "default" would also repla
 {{- define "chronik.defaults" -}}
 {{- include "chronik.setMissing" (list .Values (dict "shutdownDelay" 5 "shutdownHold" 900 "external" dict "zoneSpread" "preferred" "racks" dict "serviceAccount" dict "apply" dict)) -}}
 {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "512Mi") -}}
-{{- include "chronik.setMissing" (list .Values.apply (dict "wait" 240 "resources" $resources)) -}}
+{{- include "chronik.setMissing" (list .Values.apply (dict "timeout" 280 "resources" $resources)) -}}
 {{- include "chronik.setMissing" (list .Values.external (dict "http" 8081 "kafka" 9094)) -}}
 {{- end -}}
 

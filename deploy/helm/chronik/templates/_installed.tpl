@@ -4,14 +4,25 @@ Kubernetes would reject another claim template without naming the cause, and wou
 */ -}}
 {{- define "chronik.checkInstalled" -}}
 {{- $name := include "chronik.name" . -}}
+{{- $path := include "chronik.chartPath" . -}}
 {{- if .Release.IsUpgrade -}}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
-{{- /* A parent chart can include this one several times, under different aliases. */ -}}
+{{- /* A release can include this chart several times. The sets of 0.4.0 have no path. */ -}}
+{{- $samePath := eq (dig "annotations" "chronik/chart-path" $path .metadata) $path -}}
 {{- $sameChart := regexMatch (printf `^%s-\d+\.` $.Chart.Name) (dig "labels" "helm.sh/chart" "" .metadata) -}}
 {{- $sameRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name -}}
-{{- if and $sameChart $sameRelease (dig "selector" "matchLabels" "chronik/set" "" .spec) -}}
-{{- if not (has .metadata.name (list $name (printf "%s-more" $name))) -}}
+{{- $sameName := has .metadata.name (list $name (printf "%s-more" $name)) -}}
+{{- if and $sameChart $sameRelease (or $samePath $sameName) (dig "selector" "matchLabels" "chronik/set" "" .spec) -}}
+{{- if not $sameName -}}
 {{- fail (printf "This release has the StatefulSet %s. Renaming it to %s would replace the nodes with new ones on empty volumes. Keep fullnameOverride as it was at the installation" .metadata.name $name) -}}
+{{- end -}}
+{{- /* The second set starts after the founders. The first one lists them, unless there is only one. */ -}}
+{{- $founders := sub (dig "ordinals" "start" 1 .spec) 1 | max 1 -}}
+{{- range (first .spec.template.spec.containers).args -}}
+{{- if hasPrefix "--peers=" . }}{{ $founders = len (splitList "," .) }}{{ end -}}
+{{- end -}}
+{{- if ne (int $founders) (int $.Values.founders) -}}
+{{- fail (printf "founders is %d, but the cluster has %d. A change would move nodes to new, empty volumes. Set founders=%d, and scale with replicas" (int $.Values.founders) $founders $founders) -}}
 {{- end -}}
 {{- $claim := (first .spec.volumeClaimTemplates).spec -}}
 {{- $size := $claim.resources.requests.storage -}}
@@ -29,6 +40,11 @@ Kubernetes would reject another claim template without naming the cause, and wou
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+
+{{- /* Where this chart is in the release, without the name of the top chart. */ -}}
+{{- define "chronik.chartPath" -}}
+{{- splitList "/" .Template.BasePath | rest | join "/" -}}
 {{- end -}}
 
 {{- /* The bytes of a quantity, because Kubernetes stores 1024Mi as 1Gi. */ -}}

@@ -4,6 +4,10 @@
 {{- if and $apply.file $apply.configMap }}
 {{- fail "apply.file and apply.configMap are both set. Set only one of them" }}
 {{- end }}
+{{- /* With another name label, the Services, the disruption budget and the anti-affinity do not select the Job's pods. */}}
+{{- $labels := set (include "chronik.labels" . | fromYaml) "app.kubernetes.io/name" "chronik-apply" }}
+{{- /* The Job mounts this key, so it never reads another revision's file, and cannot start a pod once its own is replaced. */}}
+{{- $key := list $apply.file (not $apply.prune) (not $apply.allowDataLoss) | toJson | sha256sum | trunc 16 }}
 {{- if $apply.file }}
 ---
 apiVersion: v1
@@ -12,13 +16,10 @@ metadata:
   name: {{ $name }}
   labels: {{- include "chronik.labels" . | nindent 4 }}
 data:
-  apply.yaml: {{ quote $apply.file }}
+  {{ quote $key }}: {{ quote $apply.file }}
 {{- end }}
 {{- if or $apply.file $apply.configMap }}
-{{- /* With another name label, the Services, the disruption budget and the anti-affinity do not select the Job's pods. */}}
-{{- $labels := set (include "chronik.labels" . | fromYaml) "app.kubernetes.io/name" "chronik-apply" }}
 {{- include "chronik.checkLabels" (list "apply.podLabels" $apply.podLabels $labels) }}
-{{- $attempts := 3 }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -31,10 +32,13 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  # A restart of the nodes can interrupt an attempt.
-  backoffLimit: {{ sub $attempts 1 }}
-  # Also fails a Job whose pod never starts, as with a missing Secret.
-  activeDeadlineSeconds: {{ add (mul $attempts (int $apply.wait)) 600 }}
+  # The nodes may reject a valid file until an upgrade has restarted them, so only the deadline limits the retries.
+  backoffLimit: 1000
+  activeDeadlineSeconds: {{ int $apply.timeout }}
+  podFailurePolicy:
+    rules:
+      - action: FailJob
+        onExitCodes: {containerName: check, operator: In, values: [1, 2]}
   template:
     metadata:
       labels: {{- merge dict $labels ($apply.podLabels | default dict) | toYaml | nindent 8 }}
@@ -46,15 +50,21 @@ spec:
       automountServiceAccountToken: false
       {{- include "chronik.pod" . | nindent 6 }}
       containers:
-        - name: apply
-          {{- include "chronik.container" . | nindent 10 }}
+        {{- /* An invalid file fails both containers. "check" is no init container, because Helm does not show the logs of those. */}}
+        {{- range $container := list "apply" "check" }}
+        - name: {{ $container }}
+          {{- include "chronik.container" $ | nindent 10 }}
           args:
+            {{- if eq $container "check" }}
+            - __check-files
+            - /apply
+            {{- else }}
             - apply
             - -f
             - /apply
-            - --wait={{ int $apply.wait }}s
-            - --server={{ include "chronik.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.http }}
-            {{- if .Values.secretName }}
+            - --wait={{ max 1 (div (int $apply.timeout) 3) }}s
+            - --server={{ include "chronik.name" $ }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}:{{ $.Values.service.http }}
+            {{- if $.Values.secretName }}
             - --secret-file=/secret/chronik.secret
             {{- end }}
             {{- if $apply.prune }}
@@ -62,6 +72,7 @@ spec:
             {{- end }}
             {{- if $apply.allowDataLoss }}
             - --allow-data-loss
+            {{- end }}
             {{- end }}
           {{- with $apply.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
@@ -72,18 +83,56 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: apply, mountPath: /apply, readOnly: true}
-            {{- if .Values.secretName }}
+            {{- if $.Values.secretName }}
             - {name: secret, mountPath: /secret, readOnly: true}
             {{- end }}
             {{- range $i, $secret := $apply.secrets }}
             - {name: extra-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
             {{- end }}
+        {{- end }}
       volumes:
-        - {name: apply, configMap: {name: {{ $apply.configMap | default $name | quote }}}}
+        - name: apply
+          configMap:
+            name: {{ $apply.configMap | default $name | quote }}
+            {{- if $apply.file }}
+            items: [{key: {{ quote $key }}, path: apply.yaml}]
+            {{- end }}
         {{- with .Values.secretName }}
         - {name: secret, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
         {{- end }}
         {{- range $i, $secret := $apply.secrets }}
         - {name: extra-{{ $i }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
         {{- end }}
+{{- end }}
+{{- /*
+Helm leaves a Job running when it times out, and deletes it only to create a hook of the same name. This one has no pods.
+"helm template" omits it, because other tools would see a duplicate.
+*/}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+{{- $exists := lookup "batch/v1" "Job" .Release.Namespace $name }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels: {{- toYaml $labels | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-rollback{{ if $exists }},pre-upgrade{{ end }}{{ if or $apply.file $apply.configMap }},pre-delete{{ end }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  completions: 0
+  template:
+    metadata:
+      labels: {{- merge dict $labels ($apply.podLabels | default dict) | toYaml | nindent 8 }}
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      {{- include "chronik.pod" . | nindent 6 }}
+      containers:
+        - name: none
+          {{- include "chronik.container" . | nindent 10 }}
+          args: [version]
+          {{- with $apply.resources }}
+          resources: {{- toYaml . | nindent 12 }}
+          {{- end }}
 {{- end }}

@@ -36,8 +36,10 @@ mounts the file that is named after its node ID. Unlike a ConfigMap, a changed a
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .name }}
+  name: {{ quote .name }}
   labels: {{- include "chronik.labels" $root | nindent 4 }}
+  annotations:
+    chronik/chart-path: {{ include "chronik.chartPath" $root | quote }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .replicas }}
@@ -50,12 +52,12 @@ spec:
   selector:
     matchLabels:
       {{- include "chronik.selector" $root | nindent 6 }}
-      chronik/set: {{ .name }}
+      chronik/set: {{ quote .name }}
   template:
     metadata:
       labels:
         {{- include "chronik.labels" $root | nindent 8 }}
-        chronik/set: {{ .name }}
+        chronik/set: {{ quote .name }}
         {{- with $root.Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -63,7 +65,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      automountServiceAccountToken: {{ $root.Values.automountServiceAccountToken | default false }}
+      automountServiceAccountToken: {{ or $root.Values.automountServiceAccountToken $root.Values.serviceAccount.automount false }}
       {{- include "chronik.pod" $root | nindent 6 }}
       # Covers the shutdown delay, the transfer of leadership and the requests in flight.
       {{- $hold := ternary (int $root.Values.shutdownHold) 0 (hasKey . "join") }}
@@ -77,7 +79,7 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "chronik.selector" $root | nindent 14 }}
-              chronik/set: {{ .name }}
+              chronik/set: {{ quote .name }}
       {{- end }}
       affinity:
         {{- if $root.Values.racks.fromZone }}
@@ -176,7 +178,7 @@ spec:
             - {name: CHRONIK_REJOIN, value: "true"}
             {{- end }}
             {{- range $key, $value := $root.Values.env }}
-            - {name: {{ $key }}, value: {{ $value | quote }}}
+            - {name: {{ quote $key }}, value: {{ $value | quote }}}
             {{- end }}
           ports:
             - {name: http, containerPort: 8080}
@@ -245,7 +247,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $root.Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ quote . }}
         {{- end }}
         resources: {requests: {storage: {{ $root.Values.storage.size }}}}
 {{- end }}
