@@ -176,28 +176,25 @@ func testNewValues(n *namespace) {
 	}
 }
 
-// Helm times out and leaves the Job running. Whatever comes next must stop it.
+// Helm times out and leaves the Job running. After a rollback, its retries must not find a file.
 func testSupersededJob(n *namespace) {
+	t := n.t
 	n.mustHelm("install", chartDir, "insecure=true")
-	for _, next := range [][]string{{"rollback", "c", "1"}, {"upgrade", "c", chartDir, "--set", "insecure=true"}, {"uninstall", "c"}} {
-		if n.run("upgrade", "c", chartDir, "--set", "insecure=true,apply.file=a", "--timeout", "1s") == nil {
-			n.t.Fatal("Helm did not wait for the Job")
-		}
-		pod := n.jobPod()
-		if next[0] == "uninstall" {
-			// The nodes rejected the file, which is no reason to give up.
-			n.must(n.t, "PATCH "+n.core+"/pods/"+pod+"/status", `{"status":`+failedPod(0)+`}`)
-			job := await(n.t, n.controlPlane, n.jobs+"c-apply", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
-			if len(job.Status.Conditions) > 0 {
-				n.t.Errorf("the Job does not retry: %v", job.Status.Conditions)
-			}
-		}
-		if err := n.run(next...); err != nil {
-			n.t.Fatal(err)
-		}
-		n.awaitDeleted(n.jobs + "c-apply")
-		n.awaitDeleted(n.core + "/pods/" + pod)
+	if n.run("upgrade", "c", chartDir, "--set", "insecure=true,apply.file=a", "--timeout", "1s") == nil {
+		t.Fatal("Helm did not wait for the Job")
 	}
+	// The nodes rejected the file, which is no reason to give up.
+	n.must(t, "PATCH "+n.core+"/pods/"+n.jobPod()+"/status", `{"status":`+failedPod(0)+`}`)
+	job := await(t, n.controlPlane, n.jobs+"c-apply", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
+	if len(job.Status.Conditions) > 0 {
+		t.Errorf("the Job does not retry: %v", job.Status.Conditions)
+	}
+	file := n.core + "/configmaps/" + job.Spec.Template.Spec.Volumes[0].ConfigMap.Name
+	await[corev1.ConfigMap](t, n.controlPlane, file)
+	if err := n.run("rollback", "c", "1"); err != nil {
+		t.Fatal(err)
+	}
+	n.awaitDeleted(file)
 }
 
 // YAML reads both names as booleans.
