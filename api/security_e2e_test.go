@@ -54,7 +54,7 @@ func TestUsersOverHTTP(t *testing.T) {
 	call(t, n, "POST /v1/topics/orders/records", orders, admin).want(201)
 	call(t, n, "POST /v1/topics/hidden/records", orders, admin).want(201)
 	call(t, n, "POST /v1/topics/orders/records", orders, alice).want(201)
-	if list := string(call(t, n, "GET /v1/topics", nil, alice).want(200).body); !strings.Contains(list, "orders") || strings.Contains(list, "hidden") {
+	if list := string(call(t, n, "GET /v1/topics", nil, alice).want(200).body); !strings.Contains(list, "orders") || strings.Contains(list, `"hidden"`) {
 		t.Errorf("alice sees %s", list)
 	}
 	for _, topic := range []string{"hidden", "not-there"} { // both alike
