@@ -20,7 +20,7 @@ func (s *shard) keepsOrphan(e *entry, tp group.TopicPartition, k *group.Kept) bo
 	if k.Mirrored { // it would never expire
 		return false
 	}
-	if _, classic := e.g.(*group.Group); !classic || k.LeaderEpoch >= 0 { // hosted members commit no epoch
+	if k.LeaderEpoch >= 0 { // hosted members commit no epoch
 		return false
 	}
 	if t, err := s.c.o.Topics.Topic(tp.Topic); err == nil {

@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"cmp"
+	"slices"
 )
 
 // Compare orders partitions by topic id, then by number.
@@ -161,10 +162,10 @@ func (g *ConsumerGroup) MayFetch(c *Claim) error {
 // MayDeleteOffsets always returns nil, because the group knows every member's subscription.
 func (g *ConsumerGroup) MayDeleteOffsets() error { return nil }
 
-// Subscribed returns ErrSubscribed if a member subscribes to the topic.
+// Subscribed returns ErrSubscribed if a member subscribes to the topic. A topic that a member names need not exist.
 func (g *ConsumerGroup) Subscribed(topic string) error {
 	for _, m := range g.members {
-		if g.subscribed(m).has[topic] {
+		if _, named := slices.BinarySearch(m.names, topic); named || g.subscribed(m).has[topic] {
 			return ErrSubscribed
 		}
 	}
