@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -119,6 +120,7 @@ func (s *shard) storeGroup(e *entry, x group.Store) error {
 		}
 	})
 	if err != nil {
+		s.logStore(e, err)
 		return err
 	}
 	e.writes++
@@ -128,6 +130,7 @@ func (s *shard) storeGroup(e *entry, x group.Store) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		e.wrote()
+		s.logStore(e, err)
 		effects := g.Step(s.c.steady(), group.Stored{Seq: x.Seq, Err: err})
 		if e.g != g { // it has become a group of the other protocol
 			effects = slices.DeleteFunc(effects, func(f group.Effect) bool { _, reply := f.(group.Reply); return !reply })
@@ -136,6 +139,15 @@ func (s *shard) storeGroup(e *entry, x group.Store) error {
 		e.notice(true)
 	})
 	return nil
+}
+
+// logStore logs the first of a group's consecutive failed writes, because no request may be waiting for the
+// result. Called with mu held.
+func (s *shard) logStore(e *entry, err error) {
+	if err != nil && !e.storeFailed && !errors.Is(err, ErrNotCoordinator) {
+		s.c.o.Logger.Warn("a group's state was not stored", "group", e.g.ID(), "members", e.g.Size(), "error", err)
+	}
+	e.storeFailed = err != nil
 }
 
 // Tick implements shards.State: time passes for the groups whose deadline has

@@ -41,7 +41,8 @@ type entry struct {
 	// promised counts, per partition, the open transactions that include an offset commit of this group.
 	promised map[group.TopicPartition]int
 
-	bytes int64 // as last added to the shard's estimate
+	bytes       int64 // as last added to the shard's estimate
+	storeFailed bool  // the last write of the group's state failed
 
 	settled chan struct{} // closed when no log write is in flight; nil if no caller is waiting
 	changed chan struct{} // closed when the group changes; nil if no caller is watching

@@ -3,6 +3,7 @@ package coordinator_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -151,5 +152,31 @@ func TestLiveProtocolChangesAreReplayed(t *testing.T) {
 	w.reopen()
 	if md, err := w.c.Describe(w.ctx, "g"); !errors.Is(err, group.ErrUnknownGroup) {
 		t.Fatalf("%+v %v", md, err)
+	}
+}
+
+// Of a group's consecutive failed writes, only the first is logged.
+func TestFailedGroupWriteIsLogged(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	ctx, n := within(t, 60*time.Second), servertest.Start(t, servertest.Unchecked(), servertest.NoSync())
+	c := start(t, n, coordinator.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	join := group.Join{
+		NewID: "m", ProtocolType: "consumer", Session: time.Minute, Rebalance: time.Minute,
+		Protocols: []group.Protocol{{Name: "range", Metadata: make([]byte, 17<<20)}},
+	}
+	for range 2 {
+		r, err := c.Join(ctx, "g", join)
+		if err != nil {
+			t.Fatal(err)
+		}
+		join.MemberID = r.MemberID
+		if _, err := c.Sync(ctx, "g", group.Sync{MemberID: r.MemberID, Generation: r.Generation}); err == nil {
+			t.Fatal("a record beyond the batch limit was stored")
+		}
+	}
+	c.Close()
+	if strings.Count(log.String(), "state was not stored") != 1 {
+		t.Error(log.String())
 	}
 }
