@@ -49,6 +49,8 @@ type ConsumerGroup struct {
 	setsVersion uint64               // Catalog.Version of the topic list for which topicSets is valid
 	changed     int64                // when the group became empty, in Unix milliseconds
 
+	inherited []Join // requests that were waiting at an Upgrade, which the first Step handles
+
 	dirty       dirtyGroup
 	obsolete    [][]byte          // keys from before an Upgrade, which each write deletes until one succeeds
 	removed     map[string]uint64 // removed member's id → Store.Seq of its tombstones; 0 if not yet requested
@@ -214,6 +216,10 @@ func (g *ConsumerGroup) Step(now int64, ev Event) []Effect {
 	case Heartbeat:
 		g.onClassicHeartbeat(now, &e)
 	}
+	for i := range g.inherited {
+		g.onClassicJoin(now, &g.inherited[i])
+	}
+	g.inherited = nil
 	g.flush()
 	return g.out
 }

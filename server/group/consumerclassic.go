@@ -87,8 +87,41 @@ func (g *ConsumerGroup) checkClassicMember(m *consumerMember, e *Join) error {
 		return ErrFull
 	case e.ProtocolType != consumerProtocol || !slices.ContainsFunc(e.Protocols, common):
 		return ErrInconsistentProtocol
+	case e.Protocols[0].Name == streamsAssignor:
+		return fmt.Errorf("%w: Kafka Streams must run its own assignor", ErrInconsistentProtocol)
+	}
+	return g.checkClassicBytes(m, e)
+}
+
+// streamsAssignor is the assignor of Kafka Streams, whose members fail on an assignment without its user data.
+const streamsAssignor = "stream"
+
+// checkClassicBytes rejects a join that would make the classic members too large for the write of a Downgrade.
+func (g *ConsumerGroup) checkClassicBytes(m *consumerMember, e *Join) error {
+	size := g.classicBytes(cmp.Or(e.MemberID, e.NewID), e.Instance, e.ClientID, e.Protocols)
+	if m != nil && m.classic != nil && size <= g.classicBytes(m.id, m.instance, m.clientID, m.classic.protocols) {
+		return nil
+	}
+	for _, other := range g.members {
+		if other != m && other.classic != nil {
+			size += g.classicBytes(other.id, other.instance, other.clientID, other.classic.protocols)
+		}
+	}
+	if size > maxConversionBytes {
+		return fmt.Errorf("%w: its classic members would take %d bytes, and the limit is %d", ErrFull, size, maxConversionBytes)
 	}
 	return nil
+}
+
+// classicBytes estimates the size of a classic member's three records, without its partitions.
+func (g *ConsumerGroup) classicBytes(id, instance, clientID string, protocols []Protocol) int {
+	const fixedFields = 128
+	size := fixedFields + 3*(len(g.id)+len(id)) + len(instance) + len(clientID)
+	size += len(protocols[0].Metadata) // its topics are also stored as a list
+	for _, p := range protocols {
+		size += len(p.Name) + len(p.Metadata)
+	}
+	return size
 }
 
 // joinClassic applies a valid join to m, which is nil for a new member. The member releases the partitions
@@ -133,8 +166,10 @@ func (g *ConsumerGroup) onClassicSync(now int64, e *Sync) {
 	m, err := g.findClassic(e.MemberID, e.Instance, e.Generation)
 	switch {
 	case err != nil:
-	case e.ProtocolType != "" && e.ProtocolType != consumerProtocol, e.Protocol != "" && e.Protocol != m.classic.protocols[0].Name:
+	case e.ProtocolType != "" && e.ProtocolType != consumerProtocol, e.Protocol != "" && !hasProtocol(m.classic.protocols, e.Protocol):
 		err = ErrInconsistentProtocol
+	case e.Protocol != "" && e.Protocol != m.classic.protocols[0].Name: // the member joined before an Upgrade
+		err = m.requireRejoin(now)
 	case m.epoch < g.epoch && m.state != unrevoked: // an unrevoked member needs the reply to learn what it must revoke
 		err = m.requireRejoin(now)
 	}

@@ -11,11 +11,12 @@ import (
 // the records of the old one, so the log always holds exactly one of them. Members keep their generation and
 // their partitions until they rejoin.
 
-// maxUpgradeBytes limits the members' records in an upgrade, which must fit into one record batch of 16 MiB.
-const maxUpgradeBytes = 12 << 20
+// maxConversionBytes limits the members' records, which a conversion must fit into one record batch of 16 MiB.
+const maxConversionBytes = 12 << 20
 
 // Upgrade returns a ConsumerGroup with the group's members, for a member that joins with the heartbeat e. The caller
-// must perform the effects, replace g, and pass e to the new group's Step, which stores the change.
+// must perform the effects, replace g, and pass e to the new group's Step, which stores the change and responds to
+// the joins that wait in g. It must still report the results of g's own log writes to g, and send the replies.
 //
 // After an error, g is unchanged. As in Kafka, the error is ErrUnknownGroup if the members cannot be converted.
 func (g *Group) Upgrade(now int64, e *ConsumerHeartbeat, topics Catalog) (*ConsumerGroup, []Effect, error) {
@@ -30,14 +31,16 @@ func (g *Group) Upgrade(now int64, e *ConsumerHeartbeat, topics Catalog) (*Consu
 	g.out = g.out[:0]
 	for _, id := range g.order {
 		m := g.members[id]
-		for _, waiting := range []Token{m.join, m.sync} {
-			if waiting != 0 {
-				g.reply(Reply{Token: waiting, Err: ErrRebalance, MemberID: id, Generation: -1})
-			}
+		if m.join != 0 && !m.hosted() { // several clients treat ErrRebalance as a failure of JoinGroup
+			next.inherited = append(next.inherited, Join{
+				Token: m.join, MemberID: id, Instance: m.instance, ClientID: m.clientID, Host: m.host,
+				Session: m.session, Rebalance: m.rebalance, ProtocolType: g.protocolType, Protocols: m.protocols,
+			})
 		}
-	}
-	for _, seq := range slices.Sorted(maps.Keys(g.deferred)) {
-		g.reply(Reply{Token: g.deferred[seq].Token, Err: ErrRebalance, Generation: -1})
+		if m.sync != 0 {
+			g.reply(Reply{Token: m.sync, Err: ErrRebalance})
+		}
+		m.join, m.sync = 0, 0
 	}
 	return next, g.out, nil
 }
@@ -52,9 +55,6 @@ func (g *Group) asConsumerGroup(now int64, topics Catalog) (*ConsumerGroup, erro
 	owned := make(map[string][]TopicPartition)
 	for _, id := range g.order {
 		m := g.members[id]
-		if m.isNew && m.instance == "" && !m.hosted() {
-			continue // its client may not know the id yet, and would then leave a dead member behind when it rejoins
-		}
 		sub, assigned, err := m.decode(g.protocol)
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", id, err)
@@ -77,8 +77,8 @@ func (g *Group) asConsumerGroup(now int64, topics Catalog) (*ConsumerGroup, erro
 		next.hold(c, owned[id])
 		size += 3*(len(g.id)+len(id)) + len(c.metadataValue()) + len(c.targetValue()) + len(c.currentValue())
 	}
-	if size > maxUpgradeBytes {
-		return nil, fmt.Errorf("its members take %d bytes, and the limit is %d", size, maxUpgradeBytes)
+	if size > maxConversionBytes {
+		return nil, fmt.Errorf("its members take %d bytes, and the limit is %d", size, maxConversionBytes)
 	}
 	return next, nil
 }
@@ -93,8 +93,9 @@ func (m *member) decode(protocol string) (sub classicSubscription, assigned []To
 	if err != nil {
 		return sub, nil, err
 	}
-	if m.hasUserData && protocol != cooperativeAssignor { // there, librdkafka only echoes the subscription's user data
-		return sub, nil, fmt.Errorf("its assignment has user data of the custom assignor %q", protocol)
+	// With cooperative-sticky, librdkafka only echoes the subscription's user data.
+	if m.hasUserData && protocol != cooperativeAssignor || m.protocols[0].Name == streamsAssignor {
+		return sub, nil, fmt.Errorf("its assignment needs user data of the custom assignor %q", protocol)
 	}
 	assigned, err = ParseAssignment(m.assignment)
 	return sub, assigned, err
@@ -170,8 +171,10 @@ func tombstones(keys [][]byte) (list []LogRecord) {
 }
 
 // rejectConsumerHeartbeat rejects a consumer protocol heartbeat that was sent to a classic group without an Upgrade.
+// The sender may be the member whose removal caused a Downgrade. It rejoins after ErrUnknownMember, whereas Kafka's
+// ErrUnknownGroup is fatal.
 func (g *Group) rejectConsumerHeartbeat(e *ConsumerHeartbeat) {
-	err := fmt.Errorf("%w: %q does not use the consumer protocol", ErrUnknownGroup, g.id)
+	err := fmt.Errorf("%w: %q does not use the consumer protocol", ErrUnknownMember, g.id)
 	if e.Epoch == 0 {
 		err = fmt.Errorf("%w: the members use the classic protocol", ErrInconsistentProtocol)
 	}

@@ -3,6 +3,7 @@ package group_test
 import (
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -282,6 +283,239 @@ func TestMixedGroupRecovers(t *testing.T) {
 			w.checkSettled()
 		})
 	}
+}
+
+// The group is rebalancing, and waits for a slow member.
+func TestUpgradeCompletesWaitingJoins(t *testing.T) {
+	for _, assignor := range []string{"range", "cooperative-sticky"} {
+		w := newMixedWorld(t, assignor)
+		old, static := w.start(viaClassic, "", "t"), w.start(viaClassic, "i", "t")
+		w.start(viaHTTP, "", "t")
+		w.run(9)
+		waiting := []*client{w.start(viaClassic, "", "t"), old, static}
+		for _, c := range waiting {
+			w.request(c)
+			w.request(c)
+			if !c.busy {
+				t.Fatalf("%s does not wait", c.id)
+			}
+		}
+		w.request(w.start(viaConsumer, "", "t"))
+		if !old.busy {
+			t.Error("a join has completed before the upgrade is stored")
+		}
+		w.finishWrites()
+		for _, c := range waiting {
+			if c.joined == nil {
+				t.Errorf("%s: %s has not joined", assignor, c.id)
+			}
+		}
+		w.run(9)
+		w.checkSettled()
+	}
+}
+
+func TestUpgradeDuringTheJoinOfARestartedMember(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	static := w.start(viaClassic, "i", "t")
+	w.run(4)
+	static = w.restart(static, viaClassic)
+	w.request(static) // waits for the write of its new id
+	w.request(w.start(viaConsumer, "", "t"))
+	w.finishWrites()
+	if static.joined == nil {
+		t.Error("the member has not joined")
+	}
+	w.run(9)
+	w.checkSettled()
+}
+
+func TestUpgradeBetweenJoinAndSync(t *testing.T) {
+	w := newMixedWorld(t, "cooperative-sticky")
+	other := w.start(viaClassic, "", "t")
+	w.run(4)
+	join := classicJoin(1000, "consumer", subscribing("t"))
+	join.Protocols = append(join.Protocols, group.Protocol{Name: w.assignor, Metadata: subscribing("t")})
+	w.step(join)
+	w.request(other)
+	w.request(other)
+	w.request(w.start(viaConsumer, "", "t"))
+	err := w.ask(func(t group.Token) group.Event {
+		return group.Sync{Token: t, MemberID: "a", Generation: other.generation, Protocol: w.assignor}
+	}).Err
+	if !errors.Is(err, group.ErrRebalance) {
+		t.Error(err)
+	}
+}
+
+func TestRemovedMemberRejoinsAfterDowngrade(t *testing.T) {
+	w, _, _, consumer := settledMix(t)
+	w.step(group.Leave{Token: 1000, MemberID: consumer.id})
+	w.finishWrites()
+	if md := w.g.Describe(); md.Consumer != nil {
+		t.Fatal(summary(md))
+	}
+	w.run(9)
+	w.checkSettled()
+}
+
+func (w *mixedWorld) joinWith(id, assignor string, subscription []byte) *group.Reply {
+	return w.ask(func(t group.Token) group.Event {
+		e := classicJoin(t, "consumer", subscription)
+		e.NewID, e.Protocols[0].Name = id, assignor
+		return e
+	})
+}
+
+// kafkaGoSubscription declares version 1, but ends after the fields of version 0. It subscribes to "u".
+const kafkaGoSubscription = "\x00\x01\x00\x00\x00\x01\x00\x01u\xff\xff\xff\xff"
+
+// A member gets its partitions from the coordinator, or an error if its subscription cannot be decoded.
+func TestCoordinatorAssignsOrRejects(t *testing.T) {
+	for _, first := range []string{viaHTTP, viaConsumer} {
+		for subscription, want := range map[string]error{kafkaGoSubscription: nil, "\x00\x01\x00": group.ErrInconsistentProtocol} {
+			w := newMixedWorld(t, "range")
+			w.start(first, "", "t")
+			w.run(3)
+			var r *group.Reply
+			w.step(classicJoin(w.expect(func(joined *group.Reply) { r = joined }), "consumer", []byte(subscription)))
+			w.run(1)
+			if r.Err == nil {
+				r = w.ask(func(t group.Token) group.Event { return group.Sync{Token: t, MemberID: "a", Generation: r.Generation} })
+			}
+			if got := given(r.Assignment); !errors.Is(r.Err, want) || want == nil && got != "{u/0}" {
+				t.Errorf("%q next to a member of kind %s: %s, %v", subscription, first, got, r.Err)
+			}
+		}
+	}
+}
+
+func TestLeaderGetsHTTPSubscriptionsInVersion0(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	leader := w.start(viaClassic, "", "t")
+	w.run(4)
+	w.request(w.start(viaHTTP, "", "u"))
+	w.request(leader)
+	w.request(leader)
+	if got := string(leader.joined.Members[1].Metadata); got != "\x00\x00"+kafkaGoSubscription[2:] {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestKafkaStreamsDoesNotMix(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	w.request(w.start(viaConsumer, "", "t"))
+	if err := w.joinWith("a", "stream", subscribing("t")).Err; !errors.Is(err, group.ErrInconsistentProtocol) {
+		t.Errorf("join: %v", err)
+	}
+	w = newMixedWorld(t, "range")
+	w.joinWith("a", "stream", subscribing("t")) // it has no assignment yet
+	err := w.ask(func(t group.Token) group.Event {
+		return group.ConsumerHeartbeat{Token: t, MemberID: "b", Names: []string{"t"}, Said: true}
+	}).Err
+	if !errors.Is(err, group.ErrUnknownGroup) {
+		t.Errorf("upgrade: %v", err)
+	}
+}
+
+func TestClassicMembersFitIntoADowngrade(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	consumer := w.start(viaConsumer, "", "t")
+	w.request(consumer)
+	large := (&kmsg.ConsumerMemberMetadata{Topics: []string{"t"}, UserData: make([]byte, 900_000)}).AppendTo(nil)
+	var err error
+	for i := 0; i < 22 && err == nil; i++ {
+		err = w.joinWith(fmt.Sprint("a", i), "range", large).Err
+	}
+	if !errors.Is(err, group.ErrFull) {
+		t.Fatal(err)
+	}
+	w.leave(consumer)
+	if md := w.g.Describe(); md.Consumer != nil || len(md.Members) < 6 || len(md.Value()) > 12<<20 {
+		t.Errorf("%d members in %d bytes", len(md.Members), len(md.Value()))
+	}
+}
+
+func TestUpgradeKeepsTopicsCopartitioned(t *testing.T) {
+	for _, kind := range []string{viaHTTP, viaClassic} {
+		w := newMixedWorld(t, "range")
+		w.topics.set("a", 3)
+		w.topics.set("b", 3)
+		first := w.start(kind, "", "a", "b")
+		w.start(kind, "", "a", "b")
+		w.run(9)
+		consumer := w.start(viaConsumer, "", "u")
+		w.run(9)
+		w.checkSettled()
+		if got := tps(first.reads); got != "{a/0 a/1 b/0 b/1}" {
+			t.Errorf("the first %s member reads %s", kind, got)
+		}
+		uniform := "uniform"
+		w.step(group.ConsumerHeartbeat{Token: 1000, MemberID: consumer.id, Epoch: consumer.generation, Assignor: &uniform})
+		if got := w.g.Describe().Protocol; got != uniform {
+			t.Errorf("the group uses %s, although a member requests %s", got, uniform)
+		}
+	}
+}
+
+func TestRegexInMixedGroup(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	classic, http := w.start(viaClassic, "", "t"), w.start(viaHTTP, "", "t")
+	w.run(9)
+	regex := "t.*"
+	beat := group.ConsumerHeartbeat{MemberID: "r", Regex: &regex, Rebalance: rebalanceTimeout, Said: true}
+	settle := func(want int) {
+		t.Helper()
+		for range 9 {
+			r := w.ask(func(t group.Token) group.Event { beat.Token = t; return beat })
+			if r.Err != nil {
+				t.Fatal(r.Err)
+			}
+			beat.Epoch, beat.Owned = r.Generation, r.Beat.Assigned
+			w.run(1)
+		}
+		byName := slices.Concat(classic.reads, http.reads)
+		other := slices.ContainsFunc(byName, func(tp group.TopicPartition) bool { return tp.Topic != "t" })
+		if md := w.g.Describe(); md.State != group.Stable || other || len(beat.Owned) == 0 || len(byName)+len(beat.Owned) != want {
+			t.Fatal(summary(md))
+		}
+	}
+	settle(4)
+	w.topics.set("t2", 2)
+	settle(6)
+	w.failover(0)
+	settle(6)
+	w.step(group.ConsumerHeartbeat{Token: 1000, MemberID: "r", Epoch: group.LeaveEpoch})
+	w.run(9)
+	w.checkSettled()
+}
+
+// After each conversion, the group is loaded correctly however far compaction has got, with or without tombstones.
+func TestConversionsSurviveCompaction(t *testing.T) {
+	w, _, _, consumer := settledMix(t)
+	check := func() {
+		w.run(9)
+		compacted := w.log
+		for end := range len(w.history) + 1 {
+			for _, keepTombstones := range []bool{true, false} {
+				w.log = nil
+				for i, r := range w.history {
+					replaced := i < end && slices.ContainsFunc(w.history[i+1:end], func(later group.LogRecord) bool {
+						return string(later.Key) == string(r.Key)
+					})
+					if i >= end || !replaced && (keepTombstones || !isTombstone(r)) {
+						w.log = append(w.log, r)
+					}
+				}
+				w.checkSettled()
+			}
+		}
+		w.log = compacted
+	}
+	w.leave(consumer)
+	check()
+	w.start(viaConsumer, "", "t")
+	check()
 }
 
 // classicMemberValue is the metadata record of a classic member, as the serializer of Apache Kafka 4.3.1 writes it.

@@ -107,7 +107,7 @@ func (e *Attend) join() Join {
 	return Join{
 		Token: hostedToken, MemberID: e.MemberID, NewID: e.MemberID, Instance: e.Instance, ClientID: e.ClientID, Host: e.Host,
 		Session: e.Session, Rebalance: e.Session, ProtocolType: consumerProtocol,
-		Protocols: hostedProtocols((&Subscription{Topics: e.Topics}).Append(nil)),
+		Protocols: hostedProtocols(hostedSubscription(e.Topics)),
 	}
 }
 

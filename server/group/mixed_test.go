@@ -41,7 +41,8 @@ type mixedWorld struct {
 	waiting  map[group.Token]func(*group.Reply)
 	writes   []write // oldest first
 	log      []group.LogRecord
-	assignor string // of all classic clients
+	history  []group.LogRecord // the log without compaction
+	assignor string            // of all classic clients
 	clients  []*client
 	ids      int
 }
@@ -135,6 +136,7 @@ func (w *mixedWorld) append(s group.Store) {
 	if s.Metadata != nil {
 		records = append([]group.LogRecord{{Key: s.Metadata.Key(), Value: s.Metadata.Value()}}, records...)
 	}
+	w.history = append(w.history, records...)
 	for _, r := range records {
 		w.log = slices.DeleteFunc(w.log, func(old group.LogRecord) bool { return string(old.Key) == string(r.Key) })
 		if r.Value != nil {
@@ -143,19 +145,21 @@ func (w *mixedWorld) append(s group.Store) {
 	}
 }
 
+func isTombstone(r group.LogRecord) bool { return r.Value == nil }
+
 // restored returns the group that a new coordinator would load.
 func (w *mixedWorld) restored() machine {
 	var classic *group.Metadata
 	var consumer []group.LogRecord
 	for _, r := range w.log {
-		if e, _, _ := group.Parse(r.Key, r.Value); e.Metadata != nil {
+		if e, _, _ := group.Parse(r.Key, r.Value); e.Consumer == nil {
 			classic = e.Metadata
 		} else {
 			consumer = append(consumer, r)
 		}
 	}
 	switch l := replay(consumer); {
-	case classic != nil && len(consumer) > 0:
+	case classic != nil && (l.Alive() || len(consumer) > 0 && !slices.ContainsFunc(consumer, isTombstone)):
 		w.t.Fatalf("the log has a classic group and %d records of a consumer group", len(consumer))
 	case classic != nil:
 		return group.Restore(w.now, classic, w.cfg)
@@ -257,7 +261,7 @@ func (w *mixedWorld) request(c *client) {
 	expect := func(handle func(*group.Reply)) group.Token {
 		return w.expect(func(r *group.Reply) {
 			c.busy = false
-			if errors.Is(r.Err, group.ErrInconsistentProtocol) {
+			if errors.Is(r.Err, group.ErrInconsistentProtocol) || errors.Is(r.Err, group.ErrUnknownGroup) {
 				w.t.Fatalf("%s client %s gets the fatal error %v", c.kind, c.id, r.Err)
 			}
 			if c.kind != viaHTTP && slices.ContainsFunc(fencing, func(err error) bool { return errors.Is(r.Err, err) }) {
@@ -282,7 +286,7 @@ func (w *mixedWorld) request(c *client) {
 	}
 }
 
-var fencing = []error{group.ErrUnknownMember, group.ErrIllegalGeneration, group.ErrFencedEpoch, group.ErrFencedInstance, group.ErrUnknownGroup}
+var fencing = []error{group.ErrUnknownMember, group.ErrIllegalGeneration, group.ErrFencedEpoch, group.ErrFencedInstance}
 
 const classicSession, rebalanceTimeout = 10 * time.Second, 20 * time.Second
 
@@ -348,6 +352,8 @@ func (w *mixedWorld) join(c *client, expect expecter) group.Event {
 		switch {
 		case r.Err == nil:
 			c.id, c.generation, c.joined = r.MemberID, r.Generation, r
+		case errors.Is(r.Err, group.ErrRebalance):
+			w.t.Fatalf("the join of %s gets %v, which several clients do not retry", c.id, r.Err)
 		case errors.Is(r.Err, group.ErrMemberIDRequired):
 			c.id = r.MemberID
 		case errors.Is(r.Err, group.ErrUnknownMember), errors.Is(r.Err, group.ErrFencedInstance):

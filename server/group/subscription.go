@@ -44,7 +44,12 @@ type classicSubscription struct {
 
 func parseClassicSubscription(b []byte) (classicSubscription, error) {
 	v := kmsg.NewConsumerMemberMetadata()
-	if err := v.ReadFrom(b); err != nil {
+	err := v.ReadFrom(b)
+	if err != nil && v.Version > 0 { // kafka-go declares version 1, but sends only the fields of version 0
+		v = kmsg.NewConsumerMemberMetadata()
+		err = v.ReadFrom(append([]byte{0, 0}, b[2:]...))
+	}
+	if err != nil {
 		return classicSubscription{}, fmt.Errorf("%w: subscription: %w", ErrCorrupt, err)
 	}
 	if v.Version < 0 || len(v.Topics) > maxTopics {
@@ -63,7 +68,14 @@ func parseClassicSubscription(b []byte) (classicSubscription, error) {
 	return s, nil
 }
 
-// Append encodes the subscription as version 1, which every client reads.
+// hostedSubscription encodes an HTTP member's subscription as version 0, because a kafka-go leader rejects later fields.
+func hostedSubscription(topics []string) []byte {
+	v := kmsg.NewConsumerMemberMetadata()
+	v.Topics = topics
+	return v.AppendTo(nil)
+}
+
+// Append encodes the subscription as version 1.
 func (s *Subscription) Append(dst []byte) []byte {
 	v := kmsg.NewConsumerMemberMetadata()
 	v.Version, v.Topics = 1, s.Topics

@@ -1,5 +1,7 @@
 package group
 
+import "fmt"
+
 // onSync handles a SyncGroup request. Unless the group is already stable, the reply waits until the
 // leader's assignment has been received and stored.
 func (g *Group) onSync(now int64, e *Sync) {
@@ -16,6 +18,10 @@ func (g *Group) onSync(now int64, e *Sync) {
 		err = ErrInconsistentProtocol
 	case g.state == Preparing:
 		err = ErrRebalance
+	case g.ledByHosted() && !m.hosted(): // Share gives no partitions to a member whose subscription it cannot decode
+		if _, invalid := ParseSubscription(m.metadata(g.protocol)); invalid != nil {
+			err = fmt.Errorf("%w: %v", ErrInconsistentProtocol, invalid)
+		}
 	}
 	if err != nil {
 		g.reply(Reply{Token: e.Token, Err: err})
