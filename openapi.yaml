@@ -6164,6 +6164,7 @@ components:
         partitions: {type: integer, format: int32, minimum: 1}
         replication_factor: {type: integer, format: int32, minimum: 1, maximum: 32767}
         configs: {$ref: '#/components/schemas/Configs'}
+        validate_only: {type: boolean, description: 'If true, only check the request. The status is then 200.'}
     TopicPatch:
       type: object
       additionalProperties: false
@@ -6173,6 +6174,7 @@ components:
           type: object
           description: The configs to change. A null value resets a config to its default.
           additionalProperties: {type: [string, 'null']}
+        validate_only: {type: boolean, description: 'If true, only check the request, and return the topic as it is.'}
     Configs:
       type: object
       description: Topic configs, using Kafka's names. All values are strings.
@@ -6837,7 +6839,7 @@ components:
         password: {type: string, maxLength: 256}
         validate_only:
           type: boolean
-          description: If true, only check the request and report `unchanged`. This needs the same permission as a change.
+          description: If true, only check the request and report `unchanged`. This needs the same permission as a change, and a mismatch is audited.
     NewPassword:
       type: object
       properties:
@@ -7898,7 +7900,16 @@ components:
             exceeds the expression's cost limit becomes dead. Defaults to null.
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePushSettings'}
+        validate_only:
+          type: boolean
+          description: >-
+            If true, only check the request, and respond with 200 and the settings that the queue would have. Its topics
+            need not exist yet. Secrets and headers for an existing webhook are compared, which requires DescribeConfigs
+            on the group; see `changed_secrets`.
         name: {type: string, readOnly: true, description: Ignored.}
+        needs_owner: {type: boolean, readOnly: true, description: Ignored.}
+        has_kafka_configs: {type: boolean, readOnly: true, description: Ignored.}
+        changed_secrets: {type: array, items: {type: string}, readOnly: true, description: Ignored.}
         dead_letter_owner: {type: string, readOnly: true, description: Ignored.}
         created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
         waiting: {type: integer, format: int64, readOnly: true, description: Ignored.}
@@ -8036,6 +8047,18 @@ components:
         where: {type: string, description: Absent if the queue delivers all records.}
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePush'}
+        needs_owner:
+          type: boolean
+          description: >-
+            True if the owner of the webhook, the dead letters or the filter can no longer log in, as after its API token
+            has ended. To take over, send those settings again.
+        has_kafka_configs: {type: boolean, description: True if the queue has settings that only Kafka clients can see and change.}
+        changed_secrets:
+          type: array
+          items: {type: string}
+          description: >-
+            Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ
+            from the stored ones. The audit log records each such response.
         created_at: {type: string, format: date-time}
         waiting:
           type: integer
@@ -8458,7 +8481,9 @@ components:
         paused:
           type: [boolean, 'null']
           description: Due times during a pause are never written. PUT changes it only if it is true or false.
+        validate_only: {type: boolean, description: 'If true, only check the request, and respond with 200 and the schedule as it would be.'}
         name: {type: string, readOnly: true, description: Ignored.}
+        needs_owner: {type: boolean, readOnly: true, description: Ignored.}
         owner: {type: string, readOnly: true, description: Ignored.}
         created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
         next_runs: {type: array, items: {type: string, format: date-time}, readOnly: true, description: Ignored.}
@@ -8502,6 +8527,7 @@ components:
         owner:
           type: string
           description: The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+        needs_owner: {type: boolean, description: 'True if the owner can no longer log in, as after its API token has ended.'}
         created_at: {type: string, format: date-time}
         next_runs:
           type: array

@@ -33,6 +33,7 @@ type extensions struct {
 	jobs         queueJobs         // if nil, the routes of jobs respond with 404
 	contentTypes contentTypeGate   // if nil, a queue's description omits the content type "record"
 	passwords    passwordChanger   // if nil, a password cannot be compared with the current one
+	configs      configChecker     // if nil, a change of a topic's configs with validate_only is rejected
 }
 
 type electionPlanner interface {
@@ -82,6 +83,10 @@ type passwordChanger interface {
 	) (security.PasswordResult, error)
 }
 
+type configChecker interface {
+	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
+}
+
 type coordinatorFinder interface{ Coordinates(id string) bool }
 
 type denialCounter interface{ RefusalsDropped() int }
@@ -94,7 +99,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -114,5 +119,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.jobs, _ = d.Queues.(queueJobs)
 	e.contentTypes, _ = d.Queues.(contentTypeGate)
 	e.passwords, _ = d.Security.(passwordChanger)
+	e.configs, _ = d.Broker.(configChecker)
 	return e
 }

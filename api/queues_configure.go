@@ -54,7 +54,9 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 	if err := readSettingsChange(r, c); err != nil {
 		return err
 	}
-	q, created, err := s.configureQueue(r, who, c.name, func(current *queue.Settings) (queue.Settings, error) {
+	var stored *queue.Push
+	q, created, err := s.configureQueue(r, who, c.name, c.ValidateOnly, func(current *queue.Settings) (queue.Settings, error) {
+		stored = deref(current).Push
 		if err := precondition(current != nil); err != nil {
 			return queue.Settings{}, err
 		}
@@ -72,6 +74,13 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 	if err != nil {
 		return err
 	}
+	if c.ValidateOnly {
+		out := s.queueJSON(who, q, &queue.Status{})
+		if out.ChangedSecrets, err = s.compareSecrets(r.Context(), c, stored, q.Settings.Push); err != nil {
+			return err
+		}
+		return response.WriteJSON(w, out)
+	}
 	out := s.queueJSON(who, q, &s.queues.Status(r.Context(), q)[0])
 	if p := q.Settings.Push; p != nil && p.Secret == c.secret {
 		out.Push.Secret = c.secret
@@ -85,8 +94,9 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 
 // configureQueue authorizes, applies and audits a change of a queue. It tries the change on the
 // current settings before it creates missing topics, so that an invalid request leaves none behind.
+// With validateOnly, it stops there, and returns a queue that has only a name and settings.
 func (s *Server) configureQueue(
-	r *http.Request, who *auth.Identity, name string, change func(current *queue.Settings) (queue.Settings, error),
+	r *http.Request, who *auth.Identity, name string, validateOnly bool, change func(current *queue.Settings) (queue.Settings, error),
 ) (q *queue.Queue, created bool, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
@@ -113,9 +123,18 @@ func (s *Server) configureQueue(
 	if err != nil {
 		return nil, false, err
 	}
-	mutations := &quota.Mutations{Account: s.accountOf(r, who)}
-	if err := s.prepareQueue(ctx, who, mutations, name, deref(before), &after); err != nil {
+	missing, err := s.validateQueue(ctx, who, name, deref(before), &after, validateOnly)
+	if err != nil {
 		return nil, false, err
+	}
+	if validateOnly {
+		return &queue.Queue{Name: name, Settings: after}, false, nil
+	}
+	mutations := &quota.Mutations{Account: s.accountOf(r, who)}
+	for _, topic := range missing {
+		if _, err := s.resolveTopic(ctx, mutations, topic, true); err != nil {
+			return nil, false, err
+		}
 	}
 	err = s.chargeDeadLetterTopic(ctx, mutations, deref(before), &after, func() (err error) {
 		q, created, err = s.queues.Configure(ctx, name, attempt)
@@ -133,6 +152,17 @@ func (s *Server) knownAccounts() *auth.Accounts {
 		return nil
 	}
 	return s.security.Accounts()
+}
+
+// isLockedOut reports whether an owner can no longer log in. A nil owner stands for none.
+func (s *Server) isLockedOut(o *queue.Owner) bool {
+	switch {
+	case o == nil || s.security == nil:
+		return false
+	case o.Principal == "":
+		return s.authz.LoginRequired()
+	}
+	return !o.IsUser(s.security)
 }
 
 // authorizeSettings checks the permissions for a change of settings. current is nil for a new queue.
@@ -167,42 +197,34 @@ func sameTopics(a, b []string) bool {
 	return slices.Equal(a, b) || len(a) == len(b) && slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// prepareQueue validates new settings, and then creates the added topics that are missing.
-func (s *Server) prepareQueue(
-	ctx context.Context, who *auth.Identity, m *quota.Mutations, name string, before queue.Settings, after *queue.Settings,
-) error {
-	var missing []string
+// validateQueue checks new settings, and returns the added topics that are missing. Unless allowMissing
+// is set, the request must be able to create them.
+func (s *Server) validateQueue(
+	ctx context.Context, who *auth.Identity, name string, before queue.Settings, after *queue.Settings, allowMissing bool,
+) (missing []string, err error) {
 	for _, topic := range after.Topics {
 		if slices.Contains(before.Topics, topic) {
 			continue
 		}
-		mayCreate := s.authz.RequireCreate(who, topic) == nil
+		mayCreate := !allowMissing && s.authz.RequireCreate(who, topic) == nil
 		switch t, err := s.broker.ResolveSpec(ctx, server.TopicSpec{Name: topic, ValidateOnly: true}, mayCreate); {
-		case err != nil:
-			return err
+		case err != nil && !(allowMissing && errors.Is(err, server.ErrUnknownTopic)):
+			return nil, err
 		case t.Internal:
-			return problem.Errorf(problem.CodeReservedTopic, "topic %s is internal and cannot be read by a queue", problem.Clip(topic))
+			return nil, problem.Errorf(problem.CodeReservedTopic, "topic %s is internal and cannot be read by a queue", problem.Clip(topic))
 		case t.ID == server.TopicID{}:
 			missing = append(missing, topic)
 		}
 	}
 	if u := deref(after.Push).URL; u != "" && u != deref(before.Push).URL { // an endpoint that is no longer allowed must not prevent a pause
 		if s.pushPolicy == nil {
-			return problem.InvalidField("push.url", "this node does not deliver webhooks")
+			return nil, problem.InvalidField("push.url", "this node does not deliver webhooks")
 		}
 		if err := s.pushPolicy.Check(ctx, u); err != nil {
-			return problem.InvalidField("push.url", "%v", err)
+			return nil, problem.InvalidField("push.url", "%v", err)
 		}
 	}
-	if err := s.queues.Validate(ctx, name, *after); err != nil {
-		return err
-	}
-	for _, topic := range missing {
-		if _, err := s.resolveTopic(ctx, m, topic, true); err != nil {
-			return err
-		}
-	}
-	return nil
+	return missing, s.queues.Validate(ctx, name, *after)
 }
 
 // chargeDeadLetterTopic runs configure, and charges the partitions of a dead-letter topic that it creates.

@@ -42,6 +42,9 @@ type queueJSON struct {
 	Where           string         `json:"where,omitempty"`
 	RateLimit       *rateLimitJSON `json:"rate_limit,omitempty"`
 	Push            *pushJSON      `json:"push"`
+	NeedsOwner      bool           `json:"needs_owner,omitempty"`
+	HasKafkaConfigs bool           `json:"has_kafka_configs,omitempty"`
+	ChangedSecrets  []string       `json:"changed_secrets,omitempty"`
 	CreatedAt       time.Time      `json:"created_at"`
 	queueCountsJSON
 	FilterError string               `json:"filter_error,omitempty"`
@@ -94,6 +97,8 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		LockMs: set.Lock.Milliseconds(), MaxDeliveries: set.MaxDeliveries, MaxLocked: set.MaxLocked, BackoffMs: millisOf(set.Backoff),
 		Ordering: orderingText(set.OrderByKey), Paused: set.Paused, CreatedAt: q.CreatedAt.UTC(), Partitions: []queuePartitionJSON{},
 		Where: set.Where, TimeoutMs: set.Timeout.Milliseconds(), MaxAgeMs: set.MaxAge.Milliseconds(),
+		NeedsOwner:      s.isLockedOut(set.DeadLetterOwner) || s.isLockedOut(set.WhereOwner) || set.Push != nil && s.isLockedOut(set.Push.RunsAs()),
+		HasKafkaConfigs: set.ReadUncommitted || len(set.KafkaConfigs) > 0,
 	}
 	if limit := set.RateLimit; limit != nil {
 		out.RateLimit = &rateLimitJSON{new(limit.Deliveries), new(limit.Period.Milliseconds())}

@@ -70,7 +70,7 @@ func (s *Server) queueToReceiveFrom(
 		return nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,
 			problem.Quote(name))
 	case unknown, err == nil && len(topics) > 0 && awaitsTopics(&q.Settings):
-		q, _, err = s.configureQueue(r, who, name, func(current *queue.Settings) (queue.Settings, error) {
+		q, _, err = s.configureQueue(r, who, name, false, func(current *queue.Settings) (queue.Settings, error) {
 			settings := queue.Defaults(name)
 			if current != nil {
 				settings = *current

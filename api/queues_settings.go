@@ -41,14 +41,18 @@ type queueSettingsJSON struct {
 	Where           *string           `json:"where"`
 	RateLimit       *rateLimitJSON    `json:"rate_limit"`
 	Push            *pushSettingsJSON `json:"push"`
+	ValidateOnly    bool              `json:"validate_only"`
 	queueReadOnlyJSON
 }
 
 // queueReadOnlyJSON has the other fields of queueJSON. They are ignored, so that a client can send back what it got.
 type queueReadOnlyJSON struct {
-	Name            string `json:"name"`
-	DeadLetterOwner string `json:"dead_letter_owner"`
-	CreatedAt       any    `json:"created_at"`
+	Name            string   `json:"name"`
+	DeadLetterOwner string   `json:"dead_letter_owner"`
+	NeedsOwner      bool     `json:"needs_owner"`
+	HasKafkaConfigs bool     `json:"has_kafka_configs"`
+	ChangedSecrets  []string `json:"changed_secrets"`
+	CreatedAt       any      `json:"created_at"`
 	queueCountsJSON
 	FilterError string            `json:"filter_error"`
 	Incomplete  bool              `json:"incomplete"`

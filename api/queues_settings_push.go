@@ -1,13 +1,17 @@
 package api
 
 import (
+	"context"
+	"crypto/subtle"
 	"encoding/base64"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -35,6 +39,37 @@ func (c *settingsChange) applySecret(p *queue.Push, isNew bool) (err error) {
 	}
 	p.Secret = next
 	return nil
+}
+
+// compareSecrets returns the secrets of a request that differ from the stored ones. That confirms guesses,
+// so it needs more than the permission of a worker, and a mismatch is audited as a change would be.
+func (s *Server) compareSecrets(ctx context.Context, c *settingsChange, stored, next *queue.Push) (changed []string, err error) {
+	if stored == nil || c.Push == nil {
+		return nil, nil
+	}
+	compared := false
+	compare := func(field string, sent *string, old, value string) {
+		compared = compared || sent != nil
+		if sent != nil && subtle.ConstantTimeCompare([]byte(old), []byte(value)) == 0 {
+			changed = append(changed, field)
+		}
+	}
+	compare("push.authorization", c.Push.Authorization, stored.Authorization, next.Authorization)
+	compare("push.secret", c.Push.Secret, stored.Secret, next.Secret)
+	for _, written := range slices.Sorted(maps.Keys(c.Push.Headers)) {
+		name := canonicalHeader(written)
+		compare("push.headers."+name, c.Push.Headers[written], deref(stored.Headers)[name], deref(next.Headers)[name])
+	}
+	if !compared {
+		return nil, nil
+	}
+	if err := s.authz.Require(c.owner, auth.DescribeConfigs, auth.Resource{Type: auth.Group, Name: c.name}); err != nil {
+		return nil, err
+	}
+	if len(changed) > 0 {
+		s.authz.RecordChange(ctx, c.owner, fmt.Sprintf("comparing the secrets of queue %q: not equal: %s", c.name, strings.Join(changed, ", ")), nil)
+	}
+	return changed, nil
 }
 
 // parseSecret returns a secret in its canonical form. Its error does not quote the secret.

@@ -112,7 +112,7 @@ func (s *Server) listSchedules(w http.ResponseWriter, r *http.Request) error {
 			out.NextPageToken = pageToken(out.Schedules[query.limit-1].Name)
 			break
 		}
-		out.Schedules = append(out.Schedules, newScheduleJSON(sc, s.schedules.Status(sc, 1)))
+		out.Schedules = append(out.Schedules, s.newScheduleJSON(sc, s.schedules.Status(sc, 1)))
 	}
 	return response.WriteJSON(w, out)
 }
@@ -134,7 +134,7 @@ func (s *Server) describeSchedule(w http.ResponseWriter, r *http.Request, name s
 const describedRuns = 5
 
 func (s *Server) scheduleInFull(sc *server.Schedule, withRecord bool) scheduleJSON {
-	out := newScheduleJSON(sc, s.schedules.Status(sc, describedRuns))
+	out := s.newScheduleJSON(sc, s.schedules.Status(sc, describedRuns))
 	if withRecord {
 		out.Record = newScheduleRecordJSON(&sc.Record)
 	}

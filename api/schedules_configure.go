@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +19,9 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
 )
+
+// errValidated stops a valid change before it is stored.
+var errValidated = errors.New("the change was only validated")
 
 // scheduleChange is what a request does to a schedule.
 type scheduleChange struct {
@@ -60,12 +65,16 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 			next.Owner, next.Login = owner.Principal, server.ScheduleLogin(owner.Login)
 			return next, s.authorizeSchedule(who, current, &next, c.record == nil)
 		},
-		Prepare: func(next *server.Schedule) error {
-			after, audited = next, describeScheduleChange(before, next)
-			if c.Topic == nil && c.record == nil { // a topic that rejects the record must not prevent a pause
-				return nil
+		Prepare: func(next *server.Schedule) (err error) {
+			after = next
+			if c.Topic != nil || c.record != nil { // a topic that rejects the record must not prevent a pause
+				err = s.prepareScheduleTopic(r, who, next, c.ValidateOnly)
 			}
-			return s.prepareScheduleTopic(r, who, next)
+			if c.ValidateOnly {
+				return cmp.Or(err, errValidated)
+			}
+			audited = describeScheduleChange(before, next)
+			return err
 		},
 	})
 	if audited != "" {
@@ -73,6 +82,8 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 	}
 	visible := func(sc *server.Schedule) bool { return c.record != nil || sc != nil && s.maySeeRecord(who, sc) }
 	switch {
+	case errors.Is(err, errValidated):
+		return response.WriteJSON(w, s.scheduleInFull(after, visible(after)))
 	case err != nil:
 		return revealIf(visible(after), err)
 	case before == nil:
@@ -157,7 +168,7 @@ func (s *Server) authorizeSchedule(who *auth.Identity, current *server.Schedule,
 }
 
 // prepareScheduleTopic checks the record against the topic, and then creates the topic if it is missing.
-func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *server.Schedule) error {
+func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *server.Schedule, validateOnly bool) error {
 	t, err := s.broker.ResolveSpec(r.Context(), server.TopicSpec{Name: sc.Topic, ValidateOnly: true}, true)
 	if err != nil {
 		return err
@@ -168,7 +179,7 @@ func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *s
 			return err
 		}
 	}
-	if err := s.schedules.CheckTopic(r.Context(), sc, t); err != nil || !missing {
+	if err := s.schedules.CheckTopic(r.Context(), sc, t); err != nil || !missing || validateOnly {
 		return err
 	}
 	_, err = s.resolveTopic(r.Context(), &quota.Mutations{Account: s.accountOf(r, who)}, sc.Topic, true)

@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue"
 )
 
 // scheduleSettingsJSON is schema ScheduleSettings.
@@ -29,9 +30,12 @@ type scheduleSettingsJSON struct {
 	Missed   *string   `json:"missed"`
 	Paused   *bool     `json:"paused"`
 
+	ValidateOnly bool `json:"validate_only"`
+
 	// These are ignored, so that a client can send back what it got.
 	Name       string            `json:"name"`
 	Owner      string            `json:"owner"`
+	NeedsOwner bool              `json:"needs_owner"`
 	CreatedAt  any               `json:"created_at"`
 	NextRuns   []json.RawMessage `json:"next_runs"`
 	LastRuns   []json.RawMessage `json:"last_runs"`
@@ -127,6 +131,7 @@ type scheduleJSON struct {
 	Missed     string              `json:"missed"`
 	Paused     bool                `json:"paused"`
 	Owner      string              `json:"owner,omitempty"`
+	NeedsOwner bool                `json:"needs_owner,omitempty"`
 	CreatedAt  time.Time           `json:"created_at"`
 	NextRuns   []time.Time         `json:"next_runs"`
 	LastRuns   []scheduleRunJSON   `json:"last_runs"`
@@ -169,10 +174,11 @@ type scheduleHeaderJSON struct {
 }
 
 // newScheduleJSON omits the record.
-func newScheduleJSON(sc *server.Schedule, status server.ScheduleStatus) scheduleJSON {
+func (s *Server) newScheduleJSON(sc *server.Schedule, status server.ScheduleStatus) scheduleJSON {
 	out := scheduleJSON{
 		Name: sc.Name, Cron: sc.Cron, Timezone: sc.Timezone, Topic: sc.Topic, Missed: sc.Missed, Paused: sc.Paused,
 		Owner: sc.Owner, CreatedAt: time.UnixMilli(sc.CreatedAt).UTC(), NextRuns: []time.Time{}, LastRuns: []scheduleRunJSON{},
+		NeedsOwner: s.isLockedOut(&queue.Owner{Principal: sc.Owner, Login: queue.Login(sc.Login)}),
 	}
 	for _, due := range status.Next {
 		out.NextRuns = append(out.NextRuns, time.UnixMilli(due).In(status.Zone))

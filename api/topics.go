@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/url"
@@ -98,6 +99,7 @@ func (s *Server) EnsureTopic(
 	if err != nil {
 		return nil, err
 	}
+	spec.ValidateOnly = deref(settings.ValidateOnly)
 	t, exists := s.existingTopic(ctx, spec.Name)
 	created := false
 	if !exists {
@@ -105,6 +107,9 @@ func (s *Server) EnsureTopic(
 	}
 	if err != nil {
 		return nil, err
+	}
+	if created && spec.ValidateOnly {
+		return gen.EnsureTopic200JSONResponse(topicJSON(t)), nil
 	}
 	if created {
 		return gen.EnsureTopic201JSONResponse{
@@ -133,6 +138,9 @@ func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t s
 	}
 	if err := s.requireValueSchema(ctx, spec.Configs[topicconfig.ValueSchema]); err != nil {
 		return t, false, err
+	}
+	if spec.ValidateOnly {
+		return s.broker.EnsureTopic(ctx, spec)
 	}
 	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
 }
@@ -198,11 +206,28 @@ func (s *Server) AlterTopic(
 			return nil, err
 		}
 	}
-	t, err := s.broker.AlterConfigs(ctx, req.Topic, req.Body.Configs)
+	alter := s.broker.AlterConfigs
+	if deref(req.Body.ValidateOnly) {
+		alter = s.validateConfigs
+	}
+	t, err := alter(ctx, req.Topic, req.Body.Configs)
 	if err != nil {
 		return nil, err
 	}
 	return gen.AlterTopic200JSONResponse(s.describedTopicJSON(identityOf(ctx), t)), nil
+}
+
+// validateConfigs checks changes of a topic's configs, and returns the topic as it is.
+func (s *Server) validateConfigs(ctx context.Context, name string, changes map[string]*string) (server.Topic, error) {
+	t, err := s.broker.Topic(name)
+	if err != nil {
+		return t, err
+	}
+	if s.ext.configs == nil {
+		return t, problem.InvalidField("validate_only", "this node cannot check configs")
+	}
+	_, err = topicconfig.Change(t.Configs, changes, int32(t.ReplicationFactor))
+	return t, cmp.Or(t.CheckMirroredConfigs(changes), t.CheckCleanupPolicy(changes), err, s.ext.configs.CheckConfigChanges(ctx, changes))
 }
 
 // requireValueSchema authorizes a new value of chronik.value.schema, which reveals the subject to the topic's users.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
@@ -80,6 +81,9 @@ func (s *Server) SetPassword(ctx context.Context, req gen.SetPasswordRequestObje
 	switch {
 	case s.ext.passwords != nil:
 		result, err = s.ext.passwords.ChangePassword(ctx, identityOf(ctx), req.User, spec, deref(body.ValidateOnly))
+		if err == nil && deref(body.ValidateOnly) && !result.Unchanged { // it may be a guess
+			s.authz.RecordChange(ctx, identityOf(ctx), fmt.Sprintf("comparing the password of %.64q: it differs", req.User), nil)
+		}
 	case deref(body.ValidateOnly):
 		err = problem.InvalidField("validate_only", "this node cannot compare passwords")
 	default:

@@ -3011,7 +3011,7 @@ type PasswordChange struct {
 	OldPassword *string `json:"old_password,omitempty"`
 	Password    *string `json:"password,omitempty"`
 
-	// ValidateOnly If true, only check the request and report `unchanged`. This needs the same permission as a change.
+	// ValidateOnly If true, only check the request and report `unchanged`. This needs the same permission as a change, and a mismatch is audited.
 	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
@@ -3116,8 +3116,11 @@ type Queue struct {
 	BackoffMs []int64 `json:"backoff_ms"`
 
 	// Blocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
-	Blocked   *QueueBlocked `json:"blocked,omitempty"`
-	CreatedAt time.Time     `json:"created_at"`
+	Blocked *QueueBlocked `json:"blocked,omitempty"`
+
+	// ChangedSecrets Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ from the stored ones. The audit log records each such response.
+	ChangedSecrets *[]string `json:"changed_secrets,omitempty"`
+	CreatedAt      time.Time `json:"created_at"`
 
 	// Dead Dead records that have not been redriven.
 	Dead int64 `json:"dead"`
@@ -3138,6 +3141,9 @@ type Queue struct {
 	FilterError *string `json:"filter_error,omitempty"`
 	From        string  `json:"from"`
 
+	// HasKafkaConfigs True if the queue has settings that only Kafka clients can see and change.
+	HasKafkaConfigs *bool `json:"has_kafka_configs,omitempty"`
+
 	// Incomplete True if some partitions are unavailable. The counts then cover only the others.
 	Incomplete *bool `json:"incomplete,omitempty"`
 	LockMs     int64 `json:"lock_ms"`
@@ -3150,6 +3156,9 @@ type Queue struct {
 	MaxDeliveries int32  `json:"max_deliveries"`
 	MaxLocked     int32  `json:"max_locked"`
 	Name          string `json:"name"`
+
+	// NeedsOwner True if the owner of the webhook, the dead letters or the filter can no longer log in, as after its API token has ended. To take over, send those settings again.
+	NeedsOwner *bool `json:"needs_owner,omitempty"`
 
 	// OldestMs How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
 	OldestMs int64  `json:"oldest_ms"`
@@ -3547,6 +3556,9 @@ type QueueSettings struct {
 	// Blocked Ignored.
 	Blocked *string `json:"blocked,omitempty"`
 
+	// ChangedSecrets Ignored.
+	ChangedSecrets *[]string `json:"changed_secrets,omitempty"`
+
 	// CreatedAt Ignored.
 	CreatedAt *time.Time `json:"created_at,omitempty"`
 
@@ -3571,6 +3583,9 @@ type QueueSettings struct {
 	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter.
 	From *string `json:"from,omitempty"`
 
+	// HasKafkaConfigs Ignored.
+	HasKafkaConfigs *bool `json:"has_kafka_configs,omitempty"`
+
 	// Incomplete Ignored.
 	Incomplete *bool `json:"incomplete,omitempty"`
 
@@ -3591,6 +3606,9 @@ type QueueSettings struct {
 
 	// Name Ignored.
 	Name *string `json:"name,omitempty"`
+
+	// NeedsOwner Ignored.
+	NeedsOwner *bool `json:"needs_owner,omitempty"`
 
 	// OldestMs Ignored.
 	OldestMs *int64 `json:"oldest_ms,omitempty"`
@@ -3615,6 +3633,9 @@ type QueueSettings struct {
 
 	// Topics The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed.
 	Topics *[]string `json:"topics,omitempty"`
+
+	// ValidateOnly If true, only check the request, and respond with 200 and the settings that the queue would have. Its topics need not exist yet. Secrets and headers for an existing webhook are compared, which requires DescribeConfigs on the group; see `changed_secrets`.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 
 	// Waiting Ignored.
 	Waiting *int64 `json:"waiting,omitempty"`
@@ -4007,6 +4028,9 @@ type Schedule struct {
 	Missed   string        `json:"missed"`
 	Name     string        `json:"name"`
 
+	// NeedsOwner True if the owner can no longer log in, as after its API token has ended.
+	NeedsOwner *bool `json:"needs_owner,omitempty"`
+
 	// NextRuns The next five due times, or one in a list, with the offset of `timezone`. Empty while paused.
 	NextRuns []time.Time `json:"next_runs"`
 
@@ -4080,6 +4104,9 @@ type ScheduleSettings struct {
 	// Name Ignored.
 	Name *string `json:"name,omitempty"`
 
+	// NeedsOwner Ignored.
+	NeedsOwner *bool `json:"needs_owner,omitempty"`
+
 	// NextRuns Ignored.
 	NextRuns *[]time.Time `json:"next_runs,omitempty"`
 
@@ -4097,6 +4124,9 @@ type ScheduleSettings struct {
 
 	// Topic As with a write, a missing topic is created if automatic creation is allowed.
 	Topic *string `json:"topic,omitempty"`
+
+	// ValidateOnly If true, only check the request, and respond with 200 and the schedule as it would be.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // Search The progress of a search since the start of this request.
@@ -4502,6 +4532,9 @@ type TopicPartition struct {
 type TopicPatch struct {
 	// Configs The configs to change. A null value resets a config to its default.
 	Configs map[string]*string `json:"configs"`
+
+	// ValidateOnly If true, only check the request, and return the topic as it is.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicRestore defines model for TopicRestore.
@@ -4578,6 +4611,9 @@ type TopicSettings struct {
 	Configs           *Configs `json:"configs,omitempty"`
 	Partitions        *int32   `json:"partitions,omitempty"`
 	ReplicationFactor *int32   `json:"replication_factor,omitempty"`
+
+	// ValidateOnly If true, only check the request. The status is then 200.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicSpec defines model for TopicSpec.

@@ -1246,7 +1246,7 @@ type PasswordChange struct {
 	OldPassword *string `json:"old_password,omitempty"`
 	Password    *string `json:"password,omitempty"`
 
-	// ValidateOnly If true, only check the request and report `unchanged`. This needs the same permission as a change.
+	// ValidateOnly If true, only check the request and report `unchanged`. This needs the same permission as a change, and a mismatch is audited.
 	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
@@ -1569,6 +1569,9 @@ type TopicPartition struct {
 type TopicPatch struct {
 	// Configs The configs to change. A null value resets a config to its default.
 	Configs map[string]*string `json:"configs"`
+
+	// ValidateOnly If true, only check the request, and return the topic as it is.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicSettings defines model for TopicSettings.
@@ -1579,6 +1582,9 @@ type TopicSettings struct {
 	Configs           *Configs `json:"configs,omitempty"`
 	Partitions        *int32   `json:"partitions,omitempty"`
 	ReplicationFactor *int32   `json:"replication_factor,omitempty"`
+
+	// ValidateOnly If true, only check the request. The status is then 200.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicSpec defines model for TopicSpec.

@@ -27,6 +27,9 @@ type Queue struct {
 	FilterError     string     `json:"filter_error,omitempty"` // why Where fails on all recent records, or cannot be applied
 	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
 	Push            *QueuePush `json:"push"`
+	NeedsOwner      bool       `json:"needs_owner,omitempty"`       // an owner can no longer log in
+	HasKafkaConfigs bool       `json:"has_kafka_configs,omitempty"` // it has settings that only Kafka clients see
+	ChangedSecrets  []string   `json:"changed_secrets,omitempty"`   // only in the response to ValidateOnly
 	CreatedAt       time.Time  `json:"created_at"`
 	QueueCounts
 	Incomplete bool             `json:"incomplete,omitempty"` // the counts omit partitions that are unavailable
@@ -91,6 +94,7 @@ type QueueSpec struct {
 	Where           string     `json:"where,omitempty"` // a search expression
 	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
 	Push            *PushSpec  `json:"push,omitempty"`
+	ValidateOnly    bool       `json:"validate_only,omitempty"` // check the request, and change nothing
 
 	NoDeadLetters bool `json:"-"` // overrides DeadLetterTopic
 	NoPush        bool `json:"-"` // overrides Push

@@ -20,7 +20,8 @@ type Schedule struct {
 	Record     *ScheduleRecord `json:"record,omitempty"` // nil in a list, and if the user may not see it
 	Missed     string          `json:"missed"`
 	Paused     bool            `json:"paused"`
-	Owner      string          `json:"owner,omitempty"` // whose permissions and quota apply to its writes
+	Owner      string          `json:"owner,omitempty"`       // whose permissions and quota apply to its writes
+	NeedsOwner bool            `json:"needs_owner,omitempty"` // the owner can no longer log in
 	CreatedAt  time.Time       `json:"created_at"`
 	NextRuns   []time.Time     `json:"next_runs"`       // empty while it is paused
 	LastRuns   []ScheduleRun   `json:"last_runs"`       // newest first
@@ -45,6 +46,8 @@ type ScheduleSpec struct {
 	Record   *ScheduleRecord `json:"record,omitempty"`
 	Missed   string          `json:"missed,omitempty"` // what is written after downtime: latest (the default), all or none
 	Paused   *bool           `json:"paused,omitempty"`
+	// ValidateOnly checks the request, and changes nothing.
+	ValidateOnly bool `json:"validate_only,omitempty"`
 }
 
 // ScheduleRecord is the record that each run writes.

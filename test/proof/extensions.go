@@ -344,3 +344,13 @@ func (j *httpTransactions) Coordinates(id string) bool {
 	f, ok := j.Transactions.(interface{ Coordinates(string) bool })
 	return !ok || f.Coordinates(id)
 }
+
+// CheckConfigChanges needs no permission, as over Kafka.
+func (j *httpBroker) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
+	if b, ok := j.Broker.(interface {
+		CheckConfigChanges(context.Context, map[string]*string) error
+	}); ok {
+		return b.CheckConfigChanges(ctx, changes)
+	}
+	return nil
+}

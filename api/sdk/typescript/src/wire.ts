@@ -546,6 +546,12 @@ export interface components {
             where?: string;
             rate_limit?: components["schemas"]["QueueRateLimit"];
             push?: components["schemas"]["QueuePush"];
+            /** @description True if the owner of the webhook, the dead letters or the filter can no longer log in, as after its API token has ended. To take over, send those settings again. */
+            needs_owner?: boolean;
+            /** @description True if the queue has settings that only Kafka clients can see and change. */
+            has_kafka_configs?: boolean;
+            /** @description Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ from the stored ones. The audit log records each such response. */
+            changed_secrets?: string[];
             /** Format: date-time */
             created_at: string;
             /**
@@ -905,8 +911,16 @@ export interface components {
             where?: string | null;
             rate_limit?: components["schemas"]["QueueRateLimit"];
             push?: components["schemas"]["QueuePushSettings"];
+            /** @description If true, only check the request, and respond with 200 and the settings that the queue would have. Its topics need not exist yet. Secrets and headers for an existing webhook are compared, which requires DescribeConfigs on the group; see `changed_secrets`. */
+            validate_only?: boolean;
             /** @description Ignored. */
             readonly name?: string;
+            /** @description Ignored. */
+            readonly needs_owner?: boolean;
+            /** @description Ignored. */
+            readonly has_kafka_configs?: boolean;
+            /** @description Ignored. */
+            readonly changed_secrets?: string[];
             /** @description Ignored. */
             readonly dead_letter_owner?: string;
             /**
@@ -1056,6 +1070,8 @@ export interface components {
             paused: boolean;
             /** @description The user who last changed the schedule, and whose current permissions and quota apply to its writes. */
             owner?: string;
+            /** @description True if the owner can no longer log in, as after its API token has ended. */
+            needs_owner?: boolean;
             /** Format: date-time */
             created_at: string;
             /** @description The next five due times, or one in a list, with the offset of `timezone`. Empty while paused. */
@@ -1110,8 +1126,12 @@ export interface components {
             missed?: string | null;
             /** @description Due times during a pause are never written. PUT changes it only if it is true or false. */
             paused?: boolean | null;
+            /** @description If true, only check the request, and respond with 200 and the schedule as it would be. */
+            validate_only?: boolean;
             /** @description Ignored. */
             readonly name?: string;
+            /** @description Ignored. */
+            readonly needs_owner?: boolean;
             /** @description Ignored. */
             readonly owner?: string;
             /**

@@ -396,7 +396,11 @@ QueueSettings = TypedDict(
         "where": NotRequired[str | None],
         "rate_limit": NotRequired[QueueRateLimit | None],
         "push": NotRequired[QueuePushSettings | None],
+        "validate_only": NotRequired[bool],
         "name": NotRequired[str],
+        "needs_owner": NotRequired[bool],
+        "has_kafka_configs": NotRequired[bool],
+        "changed_secrets": NotRequired[list[str]],
         "dead_letter_owner": NotRequired[str],
         "created_at": NotRequired[str],
         "waiting": NotRequired[int],
@@ -564,7 +568,15 @@ class ScheduleSettings(TypedDict):
     """
     Due times during a pause are never written. PUT changes it only if it is true or false.
     """
+    validate_only: NotRequired[bool]
+    """
+    If true, only check the request, and respond with 200 and the schedule as it would be.
+    """
     name: NotRequired[str]
+    """
+    Ignored.
+    """
+    needs_owner: NotRequired[bool]
     """
     Ignored.
     """
@@ -855,6 +867,9 @@ Queue = TypedDict(
         "where": NotRequired[str],
         "rate_limit": NotRequired[QueueRateLimit | None],
         "push": NotRequired[QueuePush | None],
+        "needs_owner": NotRequired[bool],
+        "has_kafka_configs": NotRequired[bool],
+        "changed_secrets": NotRequired[list[str]],
         "created_at": str,
         "waiting": int,
         "locked": int,
@@ -935,6 +950,10 @@ class Schedule(TypedDict):
     owner: NotRequired[str]
     """
     The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+    """
+    needs_owner: NotRequired[bool]
+    """
+    True if the owner can no longer log in, as after its API token has ended.
     """
     created_at: str
     next_runs: list[str]
