@@ -82,10 +82,9 @@ func (c ApplyCmd) apply(ctx context.Context, streams Streams, cluster *apply.Clu
 		return err
 	}
 	writeNotes(streams.Err, plan.Notes)
+	rejected := cluster.Check(ctx, state, plan.Steps)
 	if !c.DryRun && !c.AllowDataLoss {
-		if err := rejectLosses(plan.Steps); err != nil {
-			return err
-		}
+		rejected = errors.Join(rejected, rejectLosses(plan.Steps))
 	}
 	counts := map[apply.Action]int{}
 	show := func(step apply.Step) error {
@@ -96,10 +95,10 @@ func (c ApplyCmd) apply(ctx context.Context, streams Streams, cluster *apply.Clu
 		for _, step := range plan.Steps {
 			err = cmp.Or(err, show(step))
 		}
-	} else {
+	} else if rejected == nil {
 		err = cluster.Execute(ctx, plan.Steps, show)
 	}
-	if err != nil {
+	if err := cmp.Or(rejected, err); err != nil {
 		return err
 	}
 	created, updated, deleted := counts[apply.Create], counts[apply.Update], counts[apply.Delete]

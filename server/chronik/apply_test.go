@@ -23,6 +23,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 const everything = "testdata/everything.yaml"
@@ -89,11 +90,9 @@ func stepByStep(t *testing.T, r Remote, text string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var steps []apply.Step
-		for _, step := range plan.Steps {
-			if step.Action != apply.Resend {
-				steps = append(steps, step)
-			}
+		steps := plan.Steps
+		if err := cluster.Check(ctx, state, steps); err != nil {
+			t.Fatal(err)
 		}
 		if len(steps) == 0 || left > 0 && len(steps) != left {
 			t.Fatalf("%d steps remain, want %d: %+v", len(steps), left, steps)
@@ -129,7 +128,11 @@ func TestExportAppliesToAnEmptyCluster(t *testing.T) {
 	applies(t, file, exitOK, "22 created, 3 updated, 0 deleted")
 	applies(t, file, exitOK, "no changes")
 
-	exported := must(t, "", "export")
+	export := chronik(t, "", "export")
+	exported := export.out
+	if export.err != "" || strings.Contains(exported, hook) {
+		t.Errorf("the export has notes or a URL: %+v", export)
+	}
 	setSecrets(t, false)
 	for _, text := range []string{file, exported, must(t, "", "export", "-o", "json")} {
 		if got := applies(t, text, exitOK, "no changes", "--prune"); got.out != "" || strings.Contains(text, "canary") {
@@ -139,6 +142,7 @@ func TestExportAppliesToAnEmptyCluster(t *testing.T) {
 
 	empty := withEmptyCluster(t, hook)
 	setSecrets(t, true)
+	t.Setenv("QUEUE_HOOKS_URL", endpoint.URL+"/hook")
 	stepByStep(t, empty, exported)
 	if got := must(t, "", "export"); got != exported {
 		t.Errorf("the copy exports\n%s\nthe original\n%s", got, exported)
@@ -206,6 +210,7 @@ func TestUnchangedPasswordRevokesNothing(t *testing.T) {
 	}
 	t.Setenv("PASSWORD", "canary-password-2")
 	applies(t, file, exitDrift, "update user shop\n  password: changed", "--dry-run", "--exit-code")
+	awaitAudit(t, "comparing the password of")
 	if _, err := session.WhoAmI(t.Context()); err != nil {
 		t.Fatalf("the session was revoked: %v", err)
 	}
@@ -249,7 +254,7 @@ func TestApplyWaitsAndListsTopicsInFewRequests(t *testing.T) {
 		if requests.Add(1); r.Method != http.MethodGet || probes.Load() < 3 {
 			t.Errorf("%s %s after %d probes", r.Method, r.URL, probes.Load())
 		}
-		page := map[string]any{}
+		page := map[string]any{"max_format_version": 8}
 		if r.URL.Path == "/v1/topics" {
 			from, _ := strconv.Atoi(r.FormValue("page_token"))
 			limit, _ := strconv.Atoi(r.FormValue("limit"))
@@ -261,9 +266,118 @@ func TestApplyWaitsAndListsTopicsInFewRequests(t *testing.T) {
 	}))
 	defer node.Close()
 	applies(t, file, exitOK, "no changes", "--server", node.URL, "--wait", "1m", "--prune")
-	if got := requests.Load(); got > 6 {
+	if got := requests.Load(); got > 7 {
 		t.Errorf("%d requests", got)
 	}
+}
+
+// asToken returns the flags and the id of a new API token of a user.
+func asToken(t *testing.T, user string) (flags []string, id string) {
+	token := must(t, "", "token", "create", "--for", user)
+	return []string{"--token-file", writeTemp(t, token)}, strings.Split(token, "_")[1]
+}
+
+func TestApplyComparesWebhooksAndOwners(t *testing.T) {
+	endpoint := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(endpoint.Close)
+	withEmptyCluster(t, endpoint.Listener.Addr().String())
+	setSecrets(t, true)
+	applies(t, `{users: [{name: ci, roles: admin}, {name: worker}], acls: [{principal: "User:worker", operation: All, type: Topic, name: "*"},
+		{principal: "User:worker", operation: Read, type: Group, name: q}]}`, exitOK, "4 created")
+	file := `{topics: [{name: a}], schedules: [{name: s, cron: "@yearly", topic: a, record: {value: v}}], queues: [{name: q, topics: [a],
+		push: {url: "` + endpoint.URL + `", secret_env: QUEUE_HOOKS_SECRET, headers: {X-Env: staging}}}]}`
+	creator, id := asToken(t, "ci")
+	applies(t, file, exitOK, "3 created", creator...)
+	if got := applies(t, file, exitOK, "no changes"); got.out != "" || strings.Contains(must(t, "", "queue", "describe", "q"), "Root:file") {
+		t.Errorf("an unchanged file has changed the queue: %+v", got)
+	}
+	worker, _ := asToken(t, "worker") // it may alter the queue, but not test guesses
+	applies(t, file, exitFailed, `lacks DescribeConfigs on group "q"`, worker...)
+
+	must(t, "", "token", "delete", id)
+	applies(t, file, exitOK, "update queue q\n  owner: (can no longer log in) -> Root:file\nupdate schedule s\n  owner:")
+	must(t, "", "queue", "alter", "q", "--rotate-push-secret")
+	file = strings.Replace(file, "staging", "prod", 1)
+	const changes = "update queue q\n  push.secret: changed\n  push.headers.X-Env: changed\n"
+	applies(t, file, exitDrift, changes, "--dry-run", "--exit-code")
+	applies(t, file, exitOK, changes)
+	applies(t, file, exitOK, "no changes")
+	awaitAudit(t, `comparing the secrets of queue`)
+}
+
+func awaitAudit(t *testing.T, text string) {
+	t.Helper()
+	wait.Until(t, "the audit event", func() bool {
+		return strings.Contains(chronik(t, "", "consume", "__audit").out, text)
+	})
+}
+
+func TestApplyAsksBeforeTheFirstChange(t *testing.T) {
+	r := withEmptyCluster(t)
+	applies(t, `{topics: [{name: a}, {name: small, configs: {max.message.bytes: 100}}], users: [{name: ci, roles: admin}, {name: reader}],
+		acls: [{principal: "User:reader", operation: All, type: Topic, name: first}, {principal: "User:reader", operation: Read, type: Topic, name: a},
+		{principal: "User:reader", operation: DescribeConfigs, type: Topic, name: a}]}`, exitOK, "7 created")
+	api, err := r.client(t.Context(), Streams{Err: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	if err := api.Registry().SetMode(t.Context(), "frozen", "READONLY", false); err != nil {
+		t.Fatal(err)
+	}
+	admin, _ := asToken(t, "ci")
+	reader, _ := asToken(t, "reader")
+	before := must(t, "", "export")
+	for _, tc := range []struct {
+		file, says string
+		flags      []string
+	}{
+		{"topics: [{name: b, configs: {min.insync.replicas: 2}}]", "exceeds the replication factor", nil},
+		{"topics: [{name: b, configs: {remote.storage.enable: true}}]", "--object-store", nil},
+		{"topics: [{name: a, configs: {remote.storage.enable: true}}]", "--object-store", nil},
+		{"queues: [{name: q, topics: [first], push: {url: 'http://127.0.0.1:9'}}]", "--push-allow", nil},
+		{"schedules: [{name: s, cron: '@yearly', topic: small, record: {value: " + strings.Repeat("v", 100) + "}}]", "max.message.bytes", nil},
+		{"schemas: [{subject: frozen, schema: [int]}]", "READONLY", nil},
+		{"users: [{name: u}]", "an API token is not enough", admin},
+		{"acls: [{principal: 'User:ci', operation: Read, type: Topic, name: a}]", "an API token is not enough", admin},
+		{"queues: [{name: q, topics: [first]}]", `lacks Read on group "q"`, reader},
+		{"topics: [{name: a, partitions: 5}]", `lack Alter on topic "a"`, reader},
+	} {
+		file := "schemas: [{subject: first-value, schema: [int]}]\ntopics: [{name: first}]\n---\n" + tc.file
+		applies(t, file, exitFailed, tc.says, append(tc.flags, "--wait", "1h")...)
+		applies(t, file, exitFailed, "create topic first", append(tc.flags, "--dry-run")...)
+	}
+	applies(t, "queues: [{name: q, topics: [a]}]\nschedules: [{name: s, cron: '@yearly', topic: a, record: {value: v}}]\n"+
+		"topics: [{name: small, configs: {max.message.bytes: 200}}]", exitOK, "2 to create, 1 to update", "--dry-run")
+	if got := must(t, "", "export"); got != before {
+		t.Errorf("the cluster has changed:\n%s", got)
+	}
+}
+
+func TestExportNamesWhatACopyWouldLack(t *testing.T) {
+	withNode(t)
+	applies(t, `{topics: [{name: gone}, {name: a}], queues: [{name: q, topics: [gone]}], schemas: [{subject: j, schemaType: JSON, schema: {type: object, title: a}}],
+		schedules: [{name: s, cron: "@yearly", topic: a, record: {value: v}}]}`, exitOK, "5 created")
+	applies(t, "topics: [{name: a, configs: {cleanup.policy: compact}}]\nschemas: [{global: true, normalize: true}]", exitOK, "2 updated", "--allow-data-loss")
+	must(t, "", "topic", "delete", "gone")
+	must(t, "", "topic", "delete", "q.dead")
+	got := chronik(t, "", "export")
+	for _, note := range []string{"topic gone is neither", "topic q.dead of queue q does not exist", "schedule s needs a key", "subject j is not normalized"} {
+		if got.code != exitOK || !strings.Contains(got.err, note) {
+			t.Errorf("no note %q: %+v", note, got)
+		}
+	}
+}
+
+func TestApplyWithWaitEndsAtOnce(t *testing.T) {
+	node := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.Ops = "127.0.0.1:0" })) // it moves /readyz
+	applies(t, "topics: [{name: a}]", exitOK, "1 created", "--server", node.URL, "--wait", "10s")
+
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"node_id":1}`) }))
+	applies(t, "topics: [{name: a}]", exitFailed, "a release before 0.5.0", "--server", old.URL, "--wait", "1h")
+	refused(t, "a release before 0.5.0", "export", "--server", old.URL)
+	old.Close()
+	applies(t, "topics: [{nmae: a}]", exitFailed, "stdin:1:", "--server", old.URL, "--wait", "1h")
 }
 
 func TestErrorsHideSecrets(t *testing.T) {

@@ -39,18 +39,14 @@ func (c ExportCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
-	m, notes, err := retrying(api, 0, streams.Err).Export(ctx, kinds)
+	encode := (*manifest.Manifest).YAML
+	if c.JSON() {
+		encode = (*manifest.Manifest).JSON
+	}
+	text, notes, err := retrying(api, 0, streams.Err).Export(ctx, kinds, encode)
 	if client.IsStatus(err, http.StatusForbidden) {
 		return fmt.Errorf("%w\nto export only some kinds, name them: chronik export topics queues", err)
 	} else if err != nil {
-		return err
-	}
-	encode := m.YAML
-	if c.JSON() {
-		encode = m.JSON
-	}
-	text, err := encode()
-	if err != nil {
 		return err
 	}
 	writeNotes(streams.Err, notes)

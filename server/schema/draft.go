@@ -67,6 +67,9 @@ func (d *Draft) addImport(ref DraftReference, direct []DraftReference, added map
 	d.imports = append(d.imports, ref)
 }
 
+// Normalized returns the text that a registry stores if it normalizes schemas.
+func (d *Draft) Normalized() string { return d.parsed.Text(true) }
+
 // Incompatibilities returns why d may not follow the earlier versions, oldest first, under a level.
 // It skips those that are nil.
 func (d *Draft) Incompatibilities(earlier []*Draft, level Level) (reasons []string) {

@@ -39,7 +39,7 @@ schedules:
     cron: "@yearly"
     topic: no
     paused: true
-    record: {key: /w==, key_encoding: base64, value: null, partition: 0, headers: [{name: a, value: ""}, {name: b}]}
+    record: {key: /w==, key_encoding: base64, value: null, partition: 0, headers: [{name: a, value: ""}, {name: b}, {name: "", value: x}]}
 schemas:
   - {global: true, compatibility: full}
   - subject: orders-value

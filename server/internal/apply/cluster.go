@@ -1,18 +1,21 @@
 // Package apply makes a cluster match a manifest, and exports a cluster as one.
 //
-// Cluster.Read takes a snapshot, NewPlan compares it with the manifest without any I/O, and
-// Cluster.Execute runs the plan's steps in order. Nothing is stored between runs: each step can be
+// Cluster.Read takes a snapshot, NewPlan compares it with the manifest without any I/O, Cluster.Check asks
+// a node about each step, and Cluster.Execute runs them in order. Nothing is stored between runs: each step can be
 // repeated, and a new plan after an interruption has just the steps that remain.
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // Cluster sends the requests of a run.
@@ -32,6 +35,8 @@ type State struct {
 	// TopicDefaults has the cluster's default of each config, if the manifest has an existing topic.
 	TopicDefaults map[string]string
 	Queues        map[string]client.Queue
+	// ChangedSecrets has the fields of each webhook whose stored secret is not that of the manifest.
+	ChangedSecrets map[string][]string
 	// Schedules have their record if the manifest has them too.
 	Schedules map[string]client.Schedule
 	Registry  Registry
@@ -64,7 +69,7 @@ func (c *Cluster) Read(ctx context.Context, m *manifest.Manifest, o Options) (*S
 		return nil, err
 	}
 	for _, read := range []func(context.Context, *manifest.Manifest, *State) error{
-		c.countNodes, c.readTopicDefaults, c.readRecords, c.findVersions, c.comparePasswords,
+		c.awaitNodes, c.readTopicDefaults, c.readRecords, c.readNames, c.findVersions, c.comparePasswords, c.compareSecrets,
 	} {
 		if err := read(ctx, m, s); err != nil {
 			return nil, err
@@ -107,7 +112,16 @@ func (c *Cluster) list(ctx context.Context, kinds map[manifest.Kind]bool) (s *St
 	s = &State{
 		Topics: map[string]client.Topic{}, Queues: map[string]client.Queue{}, Schedules: map[string]client.Schedule{},
 		Users: map[string]client.User{}, SamePassword: map[string]bool{}, MirrorsWithACLs: map[string]bool{},
+		ChangedSecrets: map[string][]string{},
 	}
+	cluster, err := fetch(ctx, c, c.API.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	if cluster.MaxFormatVersion == 0 {
+		return nil, fmt.Errorf("node %d runs a release before 0.5.0, which apply and export do not support: upgrade the cluster first", cluster.NodeID)
+	}
+	s.Nodes = len(cluster.Nodes)
 	if s.Caller, err = fetch(ctx, c, c.API.WhoAmI); err != nil {
 		return nil, err
 	}
@@ -151,19 +165,20 @@ func (s *State) list(ctx context.Context, api *client.Client, kind manifest.Kind
 	return err
 }
 
-func (c *Cluster) countNodes(ctx context.Context, m *manifest.Manifest, s *State) error {
+// awaitNodes waits until a cluster that is starting has enough nodes for the new topics.
+func (c *Cluster) awaitNodes(ctx context.Context, m *manifest.Manifest, s *State) error {
 	needed := 0
 	for _, t := range m.Topics {
 		if _, exists := s.Topics[t.Name]; !exists {
 			needed = max(needed, int(t.ReplicationFactor))
 		}
 	}
-	if needed == 0 {
+	if !c.Starting || needed <= s.Nodes {
 		return nil
 	}
 	return c.Retry(ctx, func(ctx context.Context) error {
 		cluster, err := c.API.Cluster(ctx)
-		if s.Nodes = len(cluster.Nodes); err == nil && c.Starting && s.Nodes < needed {
+		if s.Nodes = len(cluster.Nodes); err == nil && s.Nodes < needed {
 			return fmt.Errorf("a topic has replication_factor %d, but the cluster has %d node(s)", needed, s.Nodes)
 		}
 		return err
@@ -219,11 +234,7 @@ func (c *Cluster) comparePasswords(ctx context.Context, m *manifest.Manifest, s 
 			continue
 		}
 		result, err := fetch(ctx, c, func(ctx context.Context) (client.PasswordResult, error) {
-			result, err := c.API.ChangePassword(ctx, u.Name, client.PasswordChange{Password: u.Password.Value, ValidateOnly: true})
-			if hasCode(err, "unknown_field") {
-				err = errors.New("the node runs an earlier release, which cannot compare passwords: upgrade it first")
-			}
-			return result, err
+			return c.API.ChangePassword(ctx, u.Name, client.PasswordChange{Password: u.Password.Value, ValidateOnly: true})
 		})
 		if err != nil {
 			return u.At.Errorf("compare the password of user %s: %w", u.Name, err)
@@ -233,14 +244,55 @@ func (c *Cluster) comparePasswords(ctx context.Context, m *manifest.Manifest, s 
 	return nil
 }
 
+// compareSecrets asks a node, because none returns the secrets and headers of a webhook.
+func (c *Cluster) compareSecrets(ctx context.Context, m *manifest.Manifest, s *State) error {
+	value := func(s *manifest.Secret) string { return cmp.Or(s, &manifest.Secret{}).Value }
+	for _, q := range m.Queues {
+		if q.Push == nil || s.Queues[q.Name].Push == nil {
+			continue
+		}
+		push, headers := client.PushSpec{Authorization: value(q.Push.Authorization), Secret: value(q.Push.Secret)}, client.PushHeaders{}
+		for name, header := range q.Push.Headers {
+			if header.Value != "" && slices.Contains(headerNames(s.Queues[q.Name].Push), name) {
+				headers[name], push.Headers = &header.Value, &headers
+			}
+		}
+		if push == (client.PushSpec{}) {
+			continue
+		}
+		result, err := fetch(ctx, c, func(ctx context.Context) (client.Queue, error) {
+			return c.API.AlterQueue(ctx, q.Name, client.QueueSpec{Push: &push, ValidateOnly: true})
+		})
+		if err != nil {
+			return q.At.Errorf("compare the secrets of queue %s: %w", q.Name, err)
+		}
+		s.ChangedSecrets[q.Name] = result.ChangedSecrets
+	}
+	return nil
+}
+
+// readNames reads the subjects and users that topics and quotas name, although the manifest does not list those kinds.
+func (c *Cluster) readNames(ctx context.Context, m *manifest.Manifest, s *State) error {
+	namesSubject := func(t manifest.Topic) bool {
+		subject := t.Configs[topicconfig.ValueSchema]
+		return subject != "" && subject != s.Topics[t.Name].Configs[topicconfig.ValueSchema]
+	}
+	if !m.Listed[manifest.Schemas] && slices.ContainsFunc(m.Topics, namesSubject) {
+		if err := c.listVersions(ctx, &s.Registry); err != nil {
+			return fmt.Errorf("list schemas: %w", err)
+		}
+	}
+	if len(m.Quotas) == 0 || len(s.Users) > 0 || !s.callerIsAdmin() {
+		return nil
+	}
+	return c.Retry(ctx, func(ctx context.Context) error { return s.list(ctx, c.API, manifest.Users) })
+}
+
 // Execute runs the steps in order, calls done after each, and stops at the first error.
 func (c *Cluster) Execute(ctx context.Context, steps []Step, done func(Step) error) error {
 	for _, step := range steps {
 		if err := c.Retry(ctx, func(ctx context.Context) error { return step.run(ctx, c.API) }); err != nil {
-			if step.at != (manifest.Position{}) {
-				return step.at.Errorf("%s: %w", step.Title(), err)
-			}
-			return fmt.Errorf("%s: %w", step.Title(), err)
+			return step.failed(err)
 		}
 		if err := done(step); err != nil {
 			return err

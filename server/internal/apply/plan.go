@@ -24,8 +24,6 @@ const (
 	Create Action = "create"
 	Update Action = "update"
 	Delete Action = "delete"
-	// Resend sends secrets that could not be compared. It is not drift: a node stores nothing if it has them.
-	Resend Action = "resend"
 )
 
 // Step changes one resource. None of its exported fields has a secret.
@@ -37,8 +35,9 @@ type Step struct {
 	// Loss says which records or state the step destroys, if any.
 	Loss string `json:"data_loss,omitempty"`
 
-	at  manifest.Position
-	run request
+	at    manifest.Position
+	check check // nil if there is nothing to ask
+	run   request
 }
 
 // request must be safe to repeat.
@@ -46,6 +45,14 @@ type request func(context.Context, *client.Client) error
 
 // Title is the step in a few words.
 func (s Step) Title() string { return fmt.Sprintf("%s %s %s", s.Action, s.Kind, s.Name) }
+
+// failed adds the step and its place in the files to an error.
+func (s Step) failed(err error) error {
+	if s.at == (manifest.Position{}) {
+		return fmt.Errorf("%s: %w", s.Title(), err)
+	}
+	return s.at.Errorf("%s: %w", s.Title(), err)
+}
 
 // Plan is what makes a cluster match a manifest.
 type Plan struct {
@@ -116,6 +123,13 @@ func (p *planner) notef(format string, args ...any) {
 	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
 }
 
+// noteUnknown warns of a name that may be a typo. It is no error, because the name may be defined elsewhere.
+func (p *planner) noteUnknown(at manifest.Position, what, name string, known map[string]bool) {
+	if !known[name] && len(p.Notes) < manifest.MaxErrors {
+		p.notef("%s: there is no %s %s%s", at, what, name, manifest.Closest(name, sortedKeys(known)))
+	}
+}
+
 func (p *planner) prunes(kind manifest.Kind) bool { return p.o.Prune && p.want.Listed[kind] }
 
 func (p *planner) noteUnlistedKinds() {
@@ -179,8 +193,12 @@ func (p *planner) prunedOwner(owners ...string) string {
 	return ""
 }
 
-// takeOver returns the detail of an update that makes the caller the owner, if the plan deletes the current one.
-func (p *planner) takeOver(owners ...string) []string {
+// takeOver returns the detail of an update that makes the caller the owner, if the current one
+// can no longer log in, or the plan deletes it.
+func (p *planner) takeOver(needsOwner bool, owners ...string) []string {
+	if needsOwner {
+		return []string{"owner: (can no longer log in) -> " + p.have.Caller.Principal}
+	}
 	if owner := p.prunedOwner(owners...); owner != "" {
 		return []string{"owner: " + owner + " -> " + p.have.Caller.Principal}
 	}

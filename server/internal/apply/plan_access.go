@@ -60,10 +60,10 @@ func (p *planner) planUsers() (ownPassword []Step) {
 		if password == "" || same {
 			continue
 		}
-		step := Step{Action: Update, Kind: "user", Name: want.Name, Details: []string{"password: changed"}, at: want.At}
-		if !compared {
-			step.Action, step.Details = Resend, []string{"password: not compared, because that requires an administrator"}
+		if !compared { // a changed password would otherwise look applied
+			p.failf(want.At, "the password of user %s cannot be compared: %w; to keep the password as it is, omit it from the files", want.Name, errNotAdmin)
 		}
+		step := Step{Action: Update, Kind: "user", Name: want.Name, Details: []string{"password: changed"}, at: want.At}
 		step.run = func(ctx context.Context, api *client.Client) error {
 			_, err := api.SetPassword(ctx, want.Name, password, "")
 			return err
@@ -80,7 +80,7 @@ func (p *planner) planUsers() (ownPassword []Step) {
 func (p *planner) createUser(want manifest.User, password string) {
 	shown := manifest.User{Roles: want.Roles, NoPassword: password == ""}
 	p.add(Step{
-		Action: Create, Kind: "user", Name: want.Name, Details: manifest.Differences(nil, shown), at: want.At,
+		Action: Create, Kind: "user", Name: want.Name, Details: manifest.Differences(nil, shown), at: want.At, check: needsAdmin,
 		run: func(ctx context.Context, api *client.Client) error {
 			_, err := api.CreateUser(ctx, want.Name, client.UserSpec{Roles: want.Roles, Password: password, NoPassword: password == ""})
 			if !hasCode(err, "user_exists") {
@@ -104,7 +104,7 @@ func (p *planner) updateRoles(have client.User, want manifest.User, isCaller boo
 		p.failf(want.At, "this command runs as user %s, who would lose the role admin: add it to roles, or run as another administrator", want.Name)
 	}
 	p.add(Step{
-		Action: Update, Kind: "user", Name: want.Name, Details: details, at: want.At,
+		Action: Update, Kind: "user", Name: want.Name, Details: details, at: want.At, check: needsAdmin,
 		run: func(ctx context.Context, api *client.Client) error {
 			_, err := api.SetRoles(ctx, want.Name, want.Roles)
 			return err
@@ -127,30 +127,48 @@ func aclName(a client.ACL) string {
 	return name
 }
 
+// knownUsers returns the users of the cluster and the manifest, and their roles. Certificates and
+// identity providers can have others.
+func (p *planner) knownUsers() (users, roles map[string]bool) {
+	users, roles = map[string]bool{}, map[string]bool{auth.AdminRole: true}
+	add := func(name string, own []string) {
+		users[name] = true
+		for _, role := range own {
+			roles[role] = true
+		}
+	}
+	for _, u := range p.have.Users {
+		add(u.Name, u.Roles)
+	}
+	for _, u := range p.want.Users {
+		add(u.Name, u.Roles)
+	}
+	return users, roles
+}
+
 func (p *planner) addACLs(deny bool) {
-	exists, users := map[client.ACL]bool{}, map[string]bool{}
+	exists := map[client.ACL]bool{}
 	for _, a := range p.have.ACLs {
 		exists[a] = true
 	}
-	for name := range p.have.Users {
-		users[name] = true
-	}
-	for _, u := range p.want.Users {
-		users[u.Name] = true
-	}
+	users, roles := p.knownUsers()
 	for _, want := range p.want.ACLs {
 		if want.Deny != deny || exists[want.ACL] {
 			continue
 		}
 		exists[want.ACL] = true
-		// It is no error, because the users of certificates are not stored.
-		if name, ok := strings.CutPrefix(want.Principal, "User:"); ok && !users[name] && auth.CheckUser(name) == nil && len(p.Notes) < manifest.MaxErrors {
-			p.notef("%s: there is no user %s%s", want.At, name, manifest.Closest(name, sortedKeys(users)))
+		if name, ok := strings.CutPrefix(want.Principal, "Role:"); ok {
+			p.noteUnknown(want.At, "user with the role", name, roles)
+		} else if name := strings.TrimPrefix(want.Principal, "User:"); auth.CheckUser(name) == nil {
+			p.noteUnknown(want.At, "user", name, users)
 		}
-		p.add(Step{Action: Create, Kind: "acl", Name: aclName(want.ACL), at: want.At, run: func(ctx context.Context, api *client.Client) error {
-			_, err := api.AddACL(ctx, want.ACL)
-			return err
-		}})
+		p.add(Step{
+			Action: Create, Kind: "acl", Name: aclName(want.ACL), at: want.At, check: needsAdmin,
+			run: func(ctx context.Context, api *client.Client) error {
+				_, err := api.AddACL(ctx, want.ACL)
+				return err
+			},
+		})
 	}
 }
 
@@ -172,7 +190,7 @@ func (p *planner) pruneAccess() {
 	deleteACLs := func(deny bool) {
 		for _, a := range acls {
 			if a.Deny == deny {
-				p.add(Step{Action: Delete, Kind: "acl", Name: aclName(a), run: func(ctx context.Context, api *client.Client) error {
+				p.add(Step{Action: Delete, Kind: "acl", Name: aclName(a), check: needsAdmin, run: func(ctx context.Context, api *client.Client) error {
 					return api.DeleteACL(ctx, a)
 				}})
 			}
@@ -181,9 +199,10 @@ func (p *planner) pruneAccess() {
 	deleteACLs(false)
 	for _, name := range sortedKeys(p.have.Users) {
 		if p.prunedUsers[principalOf(name)] {
-			p.add(Step{Action: Delete, Kind: "user", Name: name, run: func(ctx context.Context, api *client.Client) error {
-				return unlessMissing(api.DeleteUser(ctx, name))
-			}})
+			p.add(Step{
+				Action: Delete, Kind: "user", Name: name, Loss: "its password, API tokens and signed URLs stop working", check: needsAdmin,
+				run: func(ctx context.Context, api *client.Client) error { return unlessMissing(api.DeleteUser(ctx, name)) },
+			})
 		}
 	}
 	deleteACLs(true)
@@ -244,6 +263,7 @@ func quotasByName(quotas []client.Quota) map[string]client.Quota {
 
 func (p *planner) planQuotas() {
 	existing := quotasByName(p.have.Quotas)
+	users, _ := p.knownUsers()
 	for _, want := range p.want.Quotas {
 		name := manifest.QuotaName(want.Quota)
 		have, exists := existing[name]
@@ -254,7 +274,10 @@ func (p *planner) planQuotas() {
 		if exists {
 			step.Action, step.Details = Update, manifest.Differences(manifest.Quota{Quota: have}, want)
 		}
-		step.run = replaceLimits(want.Quota, want.Limits)
+		if p.have.callerIsAdmin() && auth.CheckUser(want.User) == nil { // others may not see the users
+			p.noteUnknown(want.At, "user", want.User, users)
+		}
+		step.check, step.run = needsOnCluster(auth.AlterConfigs), replaceLimits(want.Quota, want.Limits)
 		p.add(step)
 	}
 }
@@ -265,7 +288,7 @@ func (p *planner) pruneQuotas() {
 	}
 	existing := quotasByName(p.have.Quotas)
 	for _, name := range extra(existing, p.want.Quotas, func(q manifest.Quota) string { return manifest.QuotaName(q.Quota) }) {
-		p.add(Step{Action: Delete, Kind: "quota", Name: name, run: replaceLimits(existing[name], nil)})
+		p.add(Step{Action: Delete, Kind: "quota", Name: name, check: needsOnCluster(auth.AlterConfigs), run: replaceLimits(existing[name], nil)})
 	}
 }
 

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 	"github.com/chroniklog/chronik/server/queue"
@@ -74,7 +76,8 @@ func (p *planner) planQueue(want manifest.Queue) {
 	spec.NoTimeout, spec.NoMaxAge = spec.TimeoutMs == 0 && have.TimeoutMs != 0, spec.MaxAgeMs == 0 && have.MaxAgeMs != 0
 	spec.NoWhere, spec.NoRateLimit = spec.Where == "" && have.Where != "", spec.RateLimit == nil && have.RateLimit != nil
 	spec.NoPush = want.Push == nil && have.Push != nil
-	if spec.Where == have.Where && p.prunedOwner(queueOwners(have)...) == "" {
+	newOwner := p.takeOver(have.NeedsOwner, queueOwners(have)...)
+	if spec.Where == have.Where && newOwner == nil {
 		spec.Where = "" // whoever sends a filter becomes its owner, and may be allowed to read fewer schemas
 	}
 
@@ -95,17 +98,17 @@ func (p *planner) planQueue(want manifest.Queue) {
 	step := Step{Action: Create, Kind: "queue", Name: want.Name, Details: manifest.Differences(nil, after), at: want.At}
 	if exists {
 		step.Action, step.Details, step.Loss = Update, manifest.Differences(before, after), jobLoss(before.Spec, want.Spec)
-		step.Details = append(step.Details, p.takeOver(queueOwners(have)...)...)
+		step.Details = append(step.Details, newOwner...)
 	}
 	if step.Details = append(step.Details, hook.details...); len(step.Details) == 0 {
-		if len(hook.resent) == 0 {
-			return
-		}
-		step.Action, spec = Resend, client.QueueSpec{Push: spec.Push}
+		return
 	}
-	for _, field := range hook.resent {
-		step.Details = append(step.Details, field+": not compared, because nodes never return it")
+	trial, method := spec, http.MethodPut
+	trial.ValidateOnly = true
+	if exists {
+		method = http.MethodPatch
 	}
+	step.check = validates(method, client.Path("queues", want.Name), trial)
 	step.run = func(ctx context.Context, api *client.Client) error {
 		if !exists {
 			if _, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
@@ -146,6 +149,12 @@ func jobLoss(before, after client.QueueSpec) string {
 	if after.MaxAgeMs != 0 && (before.MaxAgeMs == 0 || after.MaxAgeMs < before.MaxAgeMs) {
 		reasons = append(reasons, "jobs older than "+manifest.DurationText(after.MaxAgeMs)+" are skipped")
 	}
+	if after.Where != "" && after.Where != before.Where {
+		reasons = append(reasons, "jobs that do not match the new where are skipped permanently, including those that wait now")
+	}
+	if after.DeadLetterTopic == "" && before.DeadLetterTopic != "" {
+		reasons = append(reasons, "dead jobs are no longer copied to a topic")
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -153,7 +162,6 @@ func jobLoss(before, after client.QueueSpec) string {
 type webhookChange struct {
 	spec    client.PushSpec
 	details []string
-	resent  []string // fields that the queue already has, maybe with another value
 }
 
 func (p *planner) planWebhook(have *client.QueuePush, q manifest.Queue) (c webhookChange) {
@@ -165,10 +173,10 @@ func (p *planner) planWebhook(have *client.QueuePush, q manifest.Queue) (c webho
 		case s.Value == "" && !kept:
 			p.failf(s.At, "queue %s needs %s, but %s is missing", q.Name, field, s.Source())
 		case s.Value == "":
-		case kept:
-			c.resent = append(c.resent, field)
-		default:
+		case !kept:
 			c.details = append(c.details, field+": set")
+		case slices.Contains(p.have.ChangedSecrets[q.Name], field):
+			c.details = append(c.details, field+": changed")
 		}
 		return s.Value
 	}
@@ -180,11 +188,8 @@ func (p *planner) planWebhook(have *client.QueuePush, q manifest.Queue) (c webho
 		c.spec.Value = client.ValueDecoded
 	}
 	sameURL := have != nil && c.spec.URL == have.URL // another URL discards the authorization and the headers
-	if !sameURL && want.URL.Source() != "" {
+	if !sameURL {
 		value("push.url", want.URL, false)
-	} else if !sameURL {
-		withoutQuery, _, _ := strings.Cut(c.spec.URL, "?")
-		c.details = append(c.details, "push.url: set to "+withoutQuery)
 	}
 	c.spec.Authorization = value("push.authorization", want.Authorization, sameURL && stored.HasAuthorization)
 	if c.spec.NoAuthorization {
@@ -225,7 +230,7 @@ func (p *planner) pruneQueues() {
 			continue
 		}
 		p.add(Step{
-			Action: Delete, Kind: "queue", Name: name, Loss: "the state of its jobs is deleted",
+			Action: Delete, Kind: "queue", Name: name, Loss: "the state of its jobs is deleted", check: needs(auth.Delete, auth.Group, name),
 			run: func(ctx context.Context, api *client.Client) error { return unlessMissing(api.DeleteQueue(ctx, name)) },
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 	"github.com/chroniklog/chronik/server/schema"
@@ -43,7 +44,9 @@ func (p *planner) planSchemas() {
 		before := global
 		global = inherit(want, defaults)
 		if details := manifest.Differences(before, global); len(details) > 0 {
-			p.add(Step{Action: Update, Kind: "schema", Name: "settings", Details: details, at: want.At, run: setConfig(global)})
+			p.add(Step{
+				Action: Update, Kind: "schema", Name: "settings", Details: details, at: want.At, check: changesRegistry, run: setConfig(global),
+			})
 		}
 	}
 	configure := map[string]request{}
@@ -65,8 +68,8 @@ func (p *planner) planSchemas() {
 	for _, want := range p.want.Subjects {
 		last, latest := p.registry.declared[VersionID{want.Name, len(want.Versions) - 1}], p.registry.find(want.Name, client.LatestVersion)
 		if last != nil && last != latest && last.ID != latest.ID {
-			p.notef("%s: the last schema of subject %s is its version %d, but version %d stays the latest; "+
-				"to remove that, use \"chronik schema delete\"", want.At, want.Name, last.Version, latest.Version)
+			p.failf(want.At, "the last schema of subject %s is its version %d, but version %d would stay the latest: "+
+				"add that to the files, or remove the later versions with \"chronik schema delete\"", want.Name, last.Version, latest.Version)
 		}
 	}
 }
@@ -99,7 +102,9 @@ func (p *planner) planSettings(want, global manifest.Subject) (configure request
 		configure = setConfig(after)
 	}
 	if details := manifest.Differences(before, after); len(details) > 0 {
-		p.add(Step{Action: Update, Kind: "subject", Name: want.Name, Details: details, at: want.At, run: configure})
+		p.add(Step{
+			Action: Update, Kind: "subject", Name: want.Name, Details: details, at: want.At, check: changesSubject(auth.AlterConfigs, want.Name), run: configure,
+		})
 	}
 	return configure
 }
@@ -141,6 +146,7 @@ func (p *planner) planVersion(declared subjects, id VersionID, level string, con
 		return err
 	}
 	step := Step{Action: Create, Kind: "schema", Name: fmt.Sprintf("%s version %d", id.Subject, v.Version), at: want.At, run: register}
+	step.check = changesSubject(auth.Write, id.Subject)
 	if want.Compatibility != "" {
 		step.Details = []string{"compatibility: " + level + " for this version"}
 		step.run = func(ctx context.Context, api *client.Client) error {
@@ -178,7 +184,7 @@ func (p *planner) pruneSubjects() {
 		for _, referrer := range referrers[name] {
 			prune(referrer)
 		}
-		p.add(Step{Action: Delete, Kind: "subject", Name: name, run: func(ctx context.Context, api *client.Client) error {
+		p.add(Step{Action: Delete, Kind: "subject", Name: name, check: changesSubject(auth.Delete, name), run: func(ctx context.Context, api *client.Client) error {
 			_, err := api.Registry().DeleteSubject(ctx, name, false)
 			return unlessMissing(err)
 		}})
@@ -208,8 +214,8 @@ func (p *planner) subjectUses() (uses map[string]string, referrers map[string][]
 	}
 	names := sortedKeys(p.registry.bySubject)
 	for _, topic := range sortedKeys(p.topics) {
-		for _, name := range validatingSubjects(topic, p.topics[topic], names) {
-			keep(name, "topic "+topic+" may validate records with it")
+		for _, name := range subjectsOf(topic, p.topics[topic], names) {
+			keep(name, "topic "+topic+" or its clients may use it")
 		}
 	}
 	for _, name := range names {
@@ -222,12 +228,12 @@ func (p *planner) subjectUses() (uses map[string]string, referrers map[string][]
 	return uses, referrers
 }
 
-// validatingSubjects returns those of the names with which a topic may check its records.
-func validatingSubjects(topic string, configs map[string]string, names []string) []string {
-	used := []string{configs[topicconfig.ValueSchema]}
-	for _, part := range []struct{ suffix, enabled, strategy string }{
-		{"-key", configs[topicconfig.KeyValidation], configs[topicconfig.KeyStrategy]},
-		{"-value", configs[topicconfig.ValueValidation], configs[topicconfig.ValueStrategy]},
+// subjectsOf returns the subjects that serializers use for a topic, and those of the names with which it may check its records.
+func subjectsOf(topic string, configs map[string]string, names []string) []string {
+	used := []string{topic + "-key", topic + "-value", configs[topicconfig.ValueSchema]}
+	for _, part := range []struct{ enabled, strategy string }{
+		{configs[topicconfig.KeyValidation], configs[topicconfig.KeyStrategy]},
+		{configs[topicconfig.ValueValidation], configs[topicconfig.ValueStrategy]},
 	} {
 		switch {
 		case part.enabled != "true":
@@ -235,8 +241,6 @@ func validatingSubjects(topic string, configs map[string]string, names []string)
 			used = append(used, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, topic+"-") })...)
 		case strings.HasSuffix(part.strategy, "RecordNameStrategy"): // a record name has no hyphen
 			used = append(used, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.Contains(name, "-") })...)
-		default:
-			used = append(used, topic+part.suffix)
 		}
 	}
 	return used

@@ -35,6 +35,7 @@ func stateOf(m *manifest.Manifest) *State {
 		stored := client.Queue{
 			Name: q.Name, Topics: q.Spec.Topics, From: q.Spec.From, LockMs: q.Spec.LockMs, MaxAgeMs: q.Spec.MaxAgeMs, MaxLocked: q.Spec.MaxLocked,
 			MaxDeliveries: q.Spec.MaxDeliveries, BackoffMs: q.Spec.BackoffMs, DeadLetterTopic: &q.Spec.DeadLetterTopic, Ordering: "none", Paused: q.Paused,
+			Where: q.Spec.Where,
 		}
 		if p := q.Push; p != nil {
 			stored.Push = &client.QueuePush{
@@ -68,6 +69,7 @@ func stateOf(m *manifest.Manifest) *State {
 func TestPlan(t *testing.T) {
 	topic := func(configs string) string { return "topics: [{name: a, configs: {" + configs + "}}]\n" }
 	hook := func(fields string) string { return "queues: [{name: q, topics: [a], push: {" + fields + "}}]\n" }
+	queue := func(fields string) string { return "queues: [{name: q, topics: [a], " + fields + "}]\n" }
 	acl := func(user, fields string) string {
 		return fmt.Sprintf("{principal: 'User:%s', operation: Read, type: Topic, name: a, %s}", user, fields)
 	}
@@ -129,7 +131,26 @@ func TestPlan(t *testing.T) {
 		{name: "paused", have: "queues: [{name: q, topics: [a], paused: true}]", want: "queues: [{name: q, topics: [a], paused: false}]", says: "stays paused"},
 		{name: "topic leaves a queue", have: "queues: [{name: q, topics: [a, b]}]", want: "queues: [{name: q, topics: [a]}]", steps: "update queue q!"},
 		{name: "age limit", have: "queues: [{name: q, topics: [a]}]", want: "queues: [{name: q, topics: [a], max_age_ms: 1h}]", steps: "update queue q!"},
-		{name: "resend", have: hook("url: 'http://a', authorization_env: SET"), want: hook("url: 'http://a', authorization_env: SET"), steps: "resend queue q"},
+		{name: "new filter", have: queue(""), want: queue("where: key == 'a'"), steps: "update queue q!"},
+		{name: "other filter", have: queue("where: key == 'b'"), want: queue("where: key == 'a'"), steps: "update queue q!"},
+		{name: "no filter", have: queue("where: key == 'b'"), want: queue(""), steps: "update queue q"},
+		{name: "dead letters end", have: queue(""), want: queue("dead_letter_topic: null"), steps: "update queue q!"},
+		{name: "same secret", have: hook("url: 'http://a', authorization_env: SET"), want: hook("url: 'http://a', authorization_env: SET")},
+		{name: "partitioner", have: topic("chronik.partitioner: crc32"), want: a, steps: "update topic a"},
+		{
+			name: "compacted partitioner", have: topic("cleanup.policy: compact, chronik.partitioner: crc32"), want: topic("cleanup.policy: compact"),
+			steps: "update topic a!",
+		},
+		{name: "schedule without a key", have: a, want: topic("cleanup.policy: compact") + schedule, fails: "needs a key"},
+		{name: "missing partition", have: a, want: strings.Replace(schedule, "value: v", "value: v, partition: 1", 1), fails: "partitions 0 to 0"},
+		{name: "schedule without a schema id", want: topic("chronik.value.schema: o") + schedule + "schemas: [{subject: o, schema: [int]}]", fails: "no schema id"},
+		{name: "misspelled subject", have: "schemas: [{subject: order, schema: [int]}]", want: topic("chronik.value.schema: ordre"), steps: "create topic a", says: `"order"`},
+		{name: "misspelled quota user", have: "users: [{name: adm}]", want: "quotas: [{user: amd, limits: {request_rate: 1}}]", steps: `create quota user="amd"`, says: `"adm"`},
+		{
+			name: "misspelled role", have: "users: [{name: u, roles: writers}]", says: `"writers"`, steps: `create acl allow Role:writres Read on Topic "a"`,
+			want: "acls: [{principal: 'Role:writres', operation: Read, type: Topic, name: a}]",
+		},
+		{name: "prune the subject of a topic", have: a + "schemas: [{subject: a-value, schema: [int]}]", want: "schemas: []", prune: true, says: "topic a or its clients"},
 		{name: "optional secret", have: hook("url: 'http://a', authorization_env: SET"), want: hook("url: 'http://a', " + optional)},
 		{name: "new URL", have: hook("url: 'http://a', authorization_env: SET"), want: hook("url: 'http://b', " + optional), fails: "the variable UNSET is missing"},
 		{name: "key in a URL", have: hook("url: 'http://a?canary=1'"), want: hook("url: 'http://a?canary=2'"), steps: "update queue q"},
@@ -139,7 +160,7 @@ func TestPlan(t *testing.T) {
 			name: "own password last", have: "users: [{name: alice, roles: admin}]", steps: "create user u, update user alice",
 			want: "users: [{name: alice, roles: admin, password_env: SET}, {name: u}]", change: func(s *State) { s.SamePassword = map[string]bool{"alice": false} },
 		},
-		{name: "password not compared", have: "users: [{name: u}]", want: "users: [{name: u, password_env: SET}]", steps: "resend user u", says: "not compared"},
+		{name: "password not compared", have: "users: [{name: u}]", want: "users: [{name: u, password_env: SET}]", fails: "cannot be compared"},
 		{name: "own role", have: "users: [{name: alice, roles: admin}]", want: "users: [{name: alice}]", fails: "would lose the role admin"},
 		{name: "no authentication", want: "users: [{name: u}]", change: func(s *State) { s.NoAuthentication = true }, fails: "--secret-file"},
 		{
@@ -149,10 +170,10 @@ func TestPlan(t *testing.T) {
 		{
 			name: "prune users", want: "users: []", prune: true, says: "runs as that user",
 			have:  "users: [{name: alice}, {name: u}]\nacls: [" + acl("u", "deny: true") + "," + acl("u", "") + "," + acl("other", "") + "]",
-			steps: `delete acl allow User:u Read on Topic "a", delete user u, delete acl deny User:u Read on Topic "a"`,
+			steps: `delete acl allow User:u Read on Topic "a", delete user u!, delete acl deny User:u Read on Topic "a"`,
 		},
 		{name: "prune an owner", have: schedule + "users: [{name: bob}]", want: "users: []", prune: true, fails: "would stop schedule s"},
-		{name: "take over", have: schedule + "users: [{name: bob}]", want: schedule + "users: []", prune: true, steps: "update schedule s, delete user bob"},
+		{name: "take over", have: schedule + "users: [{name: bob}]", want: schedule + "users: []", prune: true, steps: "update schedule s, delete user bob!"},
 		{name: "copied ACL", have: "acls: [" + acl("u", "") + "]", want: "acls: []", prune: true, says: "a mirror may have copied it", change: func(s *State) {
 			s.Topics["a"], s.MirrorsWithACLs = client.Topic{Configs: map[string]string{"chronik.mirror": "m"}}, map[string]bool{"m": true}
 		}},
@@ -173,7 +194,7 @@ func TestPlan(t *testing.T) {
 			want: "schemas: [{subject: o, versions: [{schema: [int]}, {schema: [long]}]}]", change: func(s *State) { s.Registry.Found[VersionID{"o", 1}] = 1 },
 		},
 		{
-			name: "reverted schema", have: "schemas: [{subject: o, versions: [{schema: [int]}, {schema: [long]}]}]", says: "version 2 stays the latest",
+			name: "reverted schema", have: "schemas: [{subject: o, versions: [{schema: [int]}, {schema: [long]}]}]", fails: "version 2 would stay the latest",
 			want: "schemas: [{subject: o, schema: [int]}]", change: func(s *State) { s.Registry.Found[VersionID{"o", 0}] = 1 },
 		},
 		{

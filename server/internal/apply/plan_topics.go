@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/apply/manifest"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -17,6 +19,8 @@ import (
 
 // messageLimit is the config that a queue raises in a dead-letter topic that it creates.
 const messageLimit = "max.message.bytes"
+
+const keysMove = "keys of the compacted topic move to other partitions, where their current values are not found"
 
 // managedElsewhere reports whether a topic belongs to the nodes or to a mirror.
 func managedElsewhere(t client.Topic) bool { return t.Internal || t.Configs[topicconfig.Mirror] != "" }
@@ -31,10 +35,17 @@ func (p *planner) planTopics() {
 	for name, t := range p.have.Topics {
 		p.topics[name] = t.Configs
 	}
+	subjects := map[string]bool{}
+	for name := range p.registry.bySubject {
+		subjects[name] = true
+	}
 	for _, want := range p.want.Topics {
 		have, exists := p.have.Topics[want.Name]
 		want.Configs, want.Unset = p.wantedConfigs(want), nil
 		p.topics[want.Name] = want.Configs
+		if subject := want.Configs[topicconfig.ValueSchema]; subject != "" && subject != have.Configs[topicconfig.ValueSchema] {
+			p.noteUnknown(want.At, "subject", subject, subjects)
+		}
 		switch {
 		case managedElsewhere(have) || !exists && domain.ReservedTopic(want.Name):
 			p.failf(want.At, "topic %s is internal or belongs to a mirror: remove it from the files", want.Name)
@@ -47,6 +58,7 @@ func (p *planner) planTopics() {
 		default:
 			p.add(Step{
 				Action: Create, Kind: "topic", Name: want.Name, Details: manifest.Differences(nil, want), at: want.At,
+				check: validatesTopic(want.TopicSpec),
 				run: func(ctx context.Context, api *client.Client) error {
 					_, err := api.EnsureTopic(ctx, want.TopicSpec)
 					return err
@@ -84,12 +96,12 @@ func (p *planner) updateTopic(have client.Topic, want manifest.Topic) {
 		return
 	}
 	step := Step{
-		Action: Update, Kind: "topic", Name: want.Name, at: want.At,
+		Action: Update, Kind: "topic", Name: want.Name, at: want.At, check: needs(auth.Alter, auth.Topic, want.Name),
 		Details: []string{fmt.Sprintf("partitions: %d -> %d", have.Partitions, want.Partitions)},
 	}
 	compacted := p.effective(want.Configs).Compact
 	if compacted {
-		step.Loss = "keys of the compacted topic move to other partitions, where their current values are not found"
+		step.Loss = keysMove
 	}
 	step.run = func(ctx context.Context, api *client.Client) error {
 		t, err := api.Topic(ctx, want.Name) // the response of an earlier attempt may have been lost
@@ -108,15 +120,16 @@ func (p *planner) updateConfigs(have client.Topic, want manifest.Topic) {
 	}
 	for name, value := range want.Configs {
 		changes[name] = &value
-	}
-	if _, err := topicconfig.Change(have.Configs, changes, int32(have.ReplicationFactor)); err != nil {
-		p.failf(want.At, "topic %s: %w", want.Name, err)
+		if old, set := have.Configs[name]; set && old == value {
+			delete(changes, name)
+		}
 	}
 	after := topicEntry(have)
 	after.Configs = want.Configs
 	p.add(Step{
 		Action: Update, Kind: "topic", Name: want.Name, Details: manifest.Differences(topicEntry(have), after), at: want.At,
-		Loss: recordLoss(p.effective(have.Configs), p.effective(want.Configs)),
+		Loss:  recordLoss(p.effective(have.Configs), p.effective(want.Configs)),
+		check: validates(http.MethodPatch, client.Path("topics", want.Name), map[string]any{"configs": changes, "validate_only": true}),
 		run: func(ctx context.Context, api *client.Client) error {
 			_, err := api.AlterTopic(ctx, want.Name, changes)
 			return err
@@ -132,7 +145,7 @@ func (p *planner) effective(configs map[string]string) topicconfig.Values {
 	return values
 }
 
-// recordLoss says why a topic would delete records that it keeps now, or returns "".
+// recordLoss says why a topic would delete or hide records that it has now, or returns "".
 func recordLoss(before, after topicconfig.Values) string {
 	lower := func(was, next int64) bool { // a negative limit is none
 		return after.Delete && next >= 0 && (!before.Delete || was < 0 || next < was)
@@ -149,6 +162,9 @@ func recordLoss(before, after topicconfig.Values) string {
 		reasons = append(reasons, "compaction deletes all but the latest record of each key")
 	case after.Compact && (after.DeleteRetention < before.DeleteRetention || after.MinCompactionLag < before.MinCompactionLag):
 		reasons = append(reasons, "compaction deletes tombstones or replaced records sooner")
+	}
+	if (before.Compact || after.Compact) && before.Partitioner != after.Partitioner {
+		reasons = append(reasons, keysMove)
 	}
 	if before.Tiering.Enabled && !after.Tiering.Enabled {
 		reasons = append(reasons, "records that are only in the object store are deleted")
@@ -175,7 +191,7 @@ func (p *planner) pruneTopics() {
 		case p.topicUses[name] == "":
 			delete(p.topics, name)
 			p.add(Step{
-				Action: Delete, Kind: "topic", Name: name, Loss: "all its records are deleted",
+				Action: Delete, Kind: "topic", Name: name, Loss: "all its records are deleted", check: needs(auth.Delete, auth.Topic, name),
 				run: func(ctx context.Context, api *client.Client) error { return unlessMissing(api.DeleteTopic(ctx, name)) },
 			})
 		case !p.deadLetterTopics[name]: // those need no entry

@@ -43,6 +43,10 @@ func (c *Cluster) listSchemas(ctx context.Context, r *Registry) (err error) {
 	if err := c.readConfig(ctx, r, ""); err != nil {
 		return err
 	}
+	return c.listVersions(ctx, r)
+}
+
+func (c *Cluster) listVersions(ctx context.Context, r *Registry) error {
 	return c.registry().Schemas(ctx, client.SchemaFilter{Deleted: true}, func(v client.SchemaVersion) error {
 		v.Type = cmp.Or(v.Type, string(schema.Avro))
 		r.Versions = append(r.Versions, v)

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -58,6 +59,9 @@ func decodeTopic(o *object) {
 		Name: o.required("name", domain.CheckTopicName), Partitions: int32(o.count("partitions", 32, 0)),
 		ReplicationFactor: int16(o.count("replication_factor", 16, 0)), Configs: map[string]string{},
 	}}
+	if t.Partitions > meta.MaxPartitions {
+		o.failf(o.place("partitions"), "partitions is %d: use 1 to %d", t.Partitions, meta.MaxPartitions)
+	}
 	for key, n := range pairs(o.entries("configs")) {
 		switch name := key.Value; {
 		case name == topicconfig.Mirror:

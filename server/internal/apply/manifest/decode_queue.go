@@ -47,8 +47,11 @@ func decodeQueue(o *object) {
 			}
 		}
 	}
-	if o.lookup("dead_letter_topic") != nil {
+	if n := o.lookup("dead_letter_topic"); n != nil {
 		q.Spec.DeadLetterTopic = o.string("dead_letter_topic", "")
+		if isBlank(n) { // a template may have left it blank
+			o.failf(n, "dead_letter_topic is empty: use a topic name, or null to turn dead letters off")
+		}
 	}
 	if n := o.get("rate_limit"); n != nil {
 		o.object(n, "rate_limit", func(o *object) {

@@ -60,7 +60,11 @@ func decodeRecord(o *object) *client.ScheduleRecord {
 	r.Key = o.binary("key", "key_encoding")
 	for _, n := range o.list("headers") {
 		o.object(n, "a header", func(o *object) {
-			r.Headers = append(r.Headers, client.Header{Name: o.required("name", nil), Value: o.binary("value", "encoding")})
+			h := client.Header{Value: o.binary("value", "encoding")}
+			if name := o.get("name"); name == nil || !isBlank(name) { // "" is a valid name
+				h.Name = o.required("name", nil)
+			}
+			r.Headers = append(r.Headers, h)
 		})
 	}
 	value, document := o.lookup("value"), o.lookup("json")

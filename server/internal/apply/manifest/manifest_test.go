@@ -118,6 +118,8 @@ func TestErrors(t *testing.T) {
 		{"queues: [{name: q, topics: [a], from: now}]", `from is "now"`},
 		{hook + "x-api-key: a}}]", `push has no field "x-api-key"`},
 		{hook + "authorization: canary}}]", "use authorization_file or authorization_env"},
+		{"queues: [{name: q, topics: [a], dead_letter_topic: }]", "dead_letter_topic is empty"},
+		{"topics: [{name: a, partitions: 20000}]", "use 1 to 10000"},
 		{hook + "secret_env: SET}}]", "must be whsec_"},
 		{hook + "headers: {a: b}, headers_env: {A: SET}}}]", "appears twice"},
 		{"schedules:\n- name: s\n  cron: '@daily'\n  topic: a\n  timezone: Europe/Berln\n  record: {value: a}", "stdin:5: timezone: unknown time zone"},

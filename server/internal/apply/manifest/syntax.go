@@ -113,7 +113,7 @@ func (r *jsonReader) value(depth int) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Line: r.line}
 	switch token := token.(type) {
 	case nil:
-		n.Tag = tagNull
+		n.Tag, n.Style = tagNull, yaml.TaggedStyle // see isBlank
 	case string:
 		n.Tag, n.Value, n.Style = tagString, token, stringStyle(token)
 	case json.Delim:
@@ -215,6 +215,11 @@ func pairs(n *yaml.Node) func(yield func(key, value *yaml.Node) bool) {
 			}
 		}
 	}
+}
+
+// isBlank reports whether a value is empty, and not an explicit null.
+func isBlank(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.Value == "" && n.Style&yaml.TaggedStyle == 0
 }
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == tagNull }
