@@ -18,9 +18,9 @@ type ExportCmd struct {
 
 // Help shows examples.
 func (ExportCmd) Help() string {
-	return `The output is YAML, or JSON with --output json, sorted by name. In place of each secret it names
-a variable, which "chronik apply" needs only for a cluster that lacks the secret. Internal and
-mirrored topics are omitted.
+	return `The output is YAML, or JSON with --output json, sorted by name. In place of each secret and webhook
+URL it names a variable, which "chronik apply" needs only for a cluster that lacks the value. Internal
+and mirrored topics are omitted. Notes on stderr say what else a copy would lack.
 
 Examples:
 

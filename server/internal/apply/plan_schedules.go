@@ -65,8 +65,9 @@ func (p *planner) checkRecord(s manifest.Schedule) {
 		partitions = max(partitions, p.want.Topics[i].Partitions)
 	}
 	needsID := configs[topicconfig.ValueValidation] == "true"
-	if subject := configs[topicconfig.ValueSchema]; subject != "" {
-		latest := p.registry.find(subject, client.LatestVersion)
+	subject := configs[topicconfig.ValueSchema]
+	latest := p.registry.find(subject, client.LatestVersion)
+	if subject != "" {
 		needsID = latest != nil && latest.Type != string(schema.JSON)
 	}
 	// An id is in a header, or follows a first byte of 0 or 1.
@@ -78,6 +79,8 @@ func (p *planner) checkRecord(s manifest.Schedule) {
 		p.failf(s.At, "schedule %s has partition %d, but topic %s has the partitions 0 to %d", s.Name, *r.Partition, name, partitions-1)
 	case r.Key == nil && p.effective(configs).Compact:
 		p.failf(s.At, "the record of schedule %s needs a key, because topic %s is compacted", s.Name, name)
+	case r.Value != nil && subject != "" && latest == nil && subject != p.have.Topics[name].Configs[topicconfig.ValueSchema]: // see readNames
+		p.failf(s.At, "topic %s would reject the value of schedule %s, because subject %s does not exist: add it to schemas", name, s.Name, subject)
 	case r.Value != nil && needsID && !hasID:
 		p.failf(s.At, "the value of schedule %s has no schema id, which topic %s requires: supply the bytes of a serializer, in base64", s.Name, name)
 	}

@@ -144,6 +144,7 @@ func TestPlan(t *testing.T) {
 		{name: "schedule without a key", have: a, want: topic("cleanup.policy: compact") + schedule, fails: "needs a key"},
 		{name: "missing partition", have: a, want: strings.Replace(schedule, "value: v", "value: v, partition: 1", 1), fails: "partitions 0 to 0"},
 		{name: "schedule without a schema id", want: topic("chronik.value.schema: o") + schedule + "schemas: [{subject: o, schema: [int]}]", fails: "no schema id"},
+		{name: "schedule without a subject", want: topic("chronik.value.schema: o") + schedule, fails: "subject o does not exist"},
 		{name: "misspelled subject", have: "schemas: [{subject: order, schema: [int]}]", want: topic("chronik.value.schema: ordre"), steps: "create topic a", says: `"order"`},
 		{name: "misspelled quota user", have: "users: [{name: adm}]", want: "quotas: [{user: amd, limits: {request_rate: 1}}]", steps: `create quota user="amd"`, says: `"adm"`},
 		{
