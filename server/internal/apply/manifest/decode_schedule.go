@@ -22,7 +22,8 @@ const defaultTimezone = "UTC"
 
 func checkScheduleName(name string) error {
 	if queue.CheckName(name) != nil || name == "." || name == ".." {
-		return fmt.Errorf("the name %.64q is not valid: use 1 to %d bytes without control characters, other than . and ..", name, queue.MaxNameBytes)
+		return fmt.Errorf("the name %.64q is not valid: it must not be . or .., and must have 1 to %d bytes without control characters",
+			name, queue.MaxNameBytes)
 	}
 	return nil
 }
