@@ -241,6 +241,8 @@ func (g *ConsumerGroup) onAttend(now int64, e *Attend) {
 	if err == nil && m == nil {
 		m = g.members[owner]
 		err = g.checkClassicMember(m, &join)
+	} else if err == nil {
+		err = g.checkClassicBytes(m, &join)
 	}
 	if err != nil {
 		g.replyNow(Reply{Token: e.Token, Err: err, MemberID: e.MemberID, Generation: -1})

@@ -16,20 +16,13 @@ const (
 // ServerAssignors returns the assignors that members may request. The first is the default.
 func ServerAssignors() []string { return []string{uniformAssignor, rangeAssignor} }
 
-// assignor returns the assignor that most members request. The default wins a tie. If no member requests one,
-// a classic member that may rely on co-partitioning selects range.
+// assignor returns the assignor that most members request. The default wins a tie.
 func (g *ConsumerGroup) assignor() string {
-	votes, copartitioned := make(map[string]int), false
+	votes := make(map[string]int)
 	for _, m := range g.members {
 		if m.assignor != "" {
 			votes[m.assignor]++
 		}
-		if m.classic != nil && m.classic.protocols[0].Name == rangeAssignor && len(m.names) > 1 {
-			copartitioned = true
-		}
-	}
-	if copartitioned && len(votes) == 0 {
-		return rangeAssignor
 	}
 	best := uniformAssignor
 	for _, name := range ServerAssignors() {

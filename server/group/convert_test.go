@@ -436,24 +436,25 @@ func TestClassicMembersFitIntoADowngrade(t *testing.T) {
 	}
 }
 
-func TestUpgradeKeepsTopicsCopartitioned(t *testing.T) {
+// If a classic member could select range, it would get every topic of one partition.
+func TestOnlyConsumerMembersSelectTheAssignor(t *testing.T) {
 	for _, kind := range []string{viaHTTP, viaClassic} {
 		w := newMixedWorld(t, "range")
-		w.topics.set("a", 3)
-		w.topics.set("b", 3)
-		first := w.start(kind, "", "a", "b")
-		w.start(kind, "", "a", "b")
+		w.topics.set("a", 1)
+		w.topics.set("b", 1)
+		first, second := w.start(kind, "", "a", "b"), w.start(kind, "", "a", "b")
 		w.run(9)
 		consumer := w.start(viaConsumer, "", "u")
 		w.run(9)
 		w.checkSettled()
-		if got := tps(first.reads); got != "{a/0 a/1 b/0 b/1}" {
-			t.Errorf("the first %s member reads %s", kind, got)
+		if len(first.reads) != 1 || len(second.reads) != 1 {
+			t.Errorf("with uniform, the %s members read %s and %s", kind, tps(first.reads), tps(second.reads))
 		}
-		uniform := "uniform"
-		w.step(group.ConsumerHeartbeat{Token: 1000, MemberID: consumer.id, Epoch: consumer.generation, Assignor: &uniform})
-		if got := w.g.Describe().Protocol; got != uniform {
-			t.Errorf("the group uses %s, although a member requests %s", got, uniform)
+		assignor := "range"
+		w.step(group.ConsumerHeartbeat{Token: 1000, MemberID: consumer.id, Epoch: consumer.generation, Assignor: &assignor})
+		w.run(9)
+		if got := tps(first.reads); got != "{a/0 b/0}" {
+			t.Errorf("with range, the first %s member reads %s", kind, got)
 		}
 	}
 }
