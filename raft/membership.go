@@ -103,7 +103,8 @@ func (n *Node) candidates() (voters, learners []candidate) {
 		rack, stored := n.image.Rack(c.node)
 		c.rack, c.rackPending = rack, hasRacks && !stored
 		broker, registered := n.image.Broker(c.node)
-		c.draining, c.serving = broker.Draining, registered && broker.Live() && !broker.Draining
+		c.drained = broker.Draining && n.image.Tally(c.node).Replicas == 0
+		c.serving = registered && broker.Live() && !broker.Draining && n.image.BrokerHealth(c.node).State == meta.Healthy
 		c.ready = c.active && (id == n.id().raftID ||
 			pr.State == tracker.StateReplicate && pr.Match+readyLag >= commit)
 		c.catchingUp = !c.ready && (c.active || !n.membership.canDetectInactive())
@@ -147,11 +148,12 @@ func (n *Node) reconcileVoters() {
 	}
 }
 
-// successor returns the member that takes over from a draining controller that would otherwise be the only
-// voter. Such a controller could not be stopped, and therefore not be removed either.
+// successor returns the member that takes over from a controller that is drained of its replicas, and would otherwise
+// be the only voter. It could not be stopped, and therefore not be removed either. During the handover the quorum
+// needs both nodes, so a drain before a restart does not start one, and the successor must be healthy.
 func successor(voters, learners []candidate, controller uint64) (id uint64, found bool) {
-	draining := slices.ContainsFunc(voters, func(v candidate) bool { return v.id == controller && v.draining })
-	if !draining || len(voters) > 2 || promote(voters, learners) != nil {
+	drained := slices.ContainsFunc(voters, func(v candidate) bool { return v.id == controller && v.drained })
+	if !drained || len(voters) > 2 || promote(voters, learners) != nil {
 		return 0, false
 	}
 	others := learners
@@ -187,8 +189,8 @@ type candidate struct {
 	active     bool // heard from recently
 	ready      bool // active and caught up
 	catchingUp bool // not ready, but active or not yet known to be down
-	draining   bool
-	serving    bool // its broker is live and not draining
+	drained    bool // its broker is draining and has no replicas
+	serving    bool // its broker is live, healthy and not draining
 	// rackPending is true if racks are in use and the node has not yet reported whether it has one.
 	rackPending bool
 }

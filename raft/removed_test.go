@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/test/wait"
@@ -163,6 +164,37 @@ func TestDrainingControllerGivesUpTheOnlyVote(t *testing.T) {
 				remove(3)
 				wait.Until(t, "only node 1 votes", votes(1))
 				remove(2)
+			})
+		})
+	}
+}
+
+func TestOnlyVoterKeepsItsVote(t *testing.T) {
+	for name, cause := range map[string]meta.Command{
+		"the other node is slow": meta.SetHealth(2, meta.BrokerHealth{State: meta.SlowDisk}),
+		"it still has a replica": &meta.CreateTopic{ID: topicID(1), Name: "t", Assignments: [][]NodeID{{1}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, 1, 2, 3)
+				c.static(1, 2, 3)
+				first := c.nodes[1].Node
+				propose(t, first, register(1))
+				propose(t, first, register(2))
+				if err := first.TransferController(t.Context(), 1); err != nil {
+					t.Fatal(err)
+				}
+				c.stop(3)
+				if err := first.RemoveNode(t.Context(), 3); err != nil {
+					t.Fatal(err)
+				}
+				wait.Until(t, "only node 1 votes", func() bool { return slices.Equal(first.Status().Voters, []NodeID{1}) })
+				propose(t, first, cause)
+				propose(t, first, &meta.DrainBroker{ID: 1, Draining: true})
+				time.Sleep(20 * time.Second) // virtual, and longer than a handover
+				if voters := first.Status().Voters; !slices.Equal(voters, []NodeID{1}) {
+					t.Errorf("the voters are %v", voters)
+				}
 			})
 		})
 	}

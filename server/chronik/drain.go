@@ -153,7 +153,8 @@ func checkQuorumWithout(cluster client.Cluster, id int32) error {
 		return nil
 	}
 	return fmt.Errorf("node %d holds no replicas, but do not stop it: without it, %d of the %d voter(s) are alive, and there would "+
-		"be no controller. Start the nodes that are down, end other drains, and run this command again", id, left, len(voters))
+		"be no controller. Check that the other nodes are up, healthy and not draining, and that this one runs 0.5.0 or later. "+
+		"Then run this command again", id, left, len(voters))
 }
 
 // mind tells what is lost when no node is left for a third copy, and asks a
