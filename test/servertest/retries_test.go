@@ -91,6 +91,9 @@ func TestRetryDoesNotUndoANewerPassword(t *testing.T) {
 	const first, newer = `{"password":"the first long password"}`, `{"password":"the newer long password"}`
 	admin := "Authorization: " + n.Administrator()
 	call(t, n, "PUT /v1/users/bob", "{}", jsonType, admin, key).want(t, http.StatusCreated)
+	for range 2 { // a validation neither uses up the key nor gets a stored result
+		call(t, n, set, `{"password":"the first long password","validate_only":true}`, jsonType, admin, key).want(t, http.StatusOK)
+	}
 	call(t, n, set, first, jsonType, admin, key).want(t, http.StatusOK)
 	call(t, n, set, newer, jsonType, admin).want(t, http.StatusOK)
 	for _, body := range []string{first, newer} {

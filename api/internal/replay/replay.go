@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -62,7 +63,7 @@ func (p *Replayer) WrapCreate(next http.Handler) http.Handler {
 
 // Knows reports whether a wrapped handler has seen this DELETE request. It does not need the controller.
 func (p *Replayer) Knows(w http.ResponseWriter, r *http.Request) bool {
-	id, _ := identify(w, r, false) // only reading a body can fail
+	id := identify(w, r, nil)
 	return p.Log != nil && id != "" && p.Log.Has(id)
 }
 
@@ -92,10 +93,18 @@ func (p *Replayer) wrap(rt route) http.Handler {
 }
 
 func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, rt route) error {
-	id, err := identify(w, r, rt.byBody)
+	body, err := peekBody(w, r)
 	if err != nil {
 		return err
 	}
+	if validatesOnly(body) { // it changes nothing, so it must neither use up the key nor get a stored result
+		rt.next.ServeHTTP(w, r)
+		return nil
+	}
+	if !rt.byBody {
+		body = nil
+	}
+	id := identify(w, r, body)
 	// The request outlives its connection, so that the retry finds a result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), p.Timeout)
 	defer cancel()
@@ -133,18 +142,32 @@ func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, rt route) error
 	return nil
 }
 
-// identify returns the id that a request shares only with its retries. With byBody, it reads the body and puts it back.
-func identify(w http.ResponseWriter, r *http.Request, byBody bool) (id string, err error) {
-	var body []byte
-	if byBody && r.Method != http.MethodDelete && r.Body != http.NoBody {
-		body, err = request.ReadBody(w, r, nil, math.MaxInt64) // the middleware limits it
-		if err != nil {
-			return "", err
-		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		if canonical, err := recordjson.Canonical(bytes.TrimPrefix(body, []byte("\ufeff"))); err == nil {
-			body = canonical
-		}
+const byteOrderMark = "\ufeff"
+
+// peekBody reads the body and puts it back.
+func peekBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	if r.Method == http.MethodDelete || r.Body == http.NoBody {
+		return nil, nil
+	}
+	body, err := request.ReadBody(w, r, nil, math.MaxInt64) // the middleware limits it
+	if err != nil {
+		return nil, err
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return body, nil
+}
+
+func validatesOnly(body []byte) bool {
+	var fields struct {
+		ValidateOnly bool `json:"validate_only"`
+	}
+	return json.Unmarshal(bytes.TrimPrefix(body, []byte(byteOrderMark)), &fields) == nil && fields.ValidateOnly
+}
+
+// identify returns the id that a request shares only with its retries.
+func identify(w http.ResponseWriter, r *http.Request, body []byte) string {
+	if canonical, err := recordjson.Canonical(bytes.TrimPrefix(body, []byte(byteOrderMark))); err == nil {
+		body = canonical
 	}
 	var user, token string
 	if who := middleware.Identity(w); who != nil && who.Known() {
@@ -153,7 +176,7 @@ func identify(w http.ResponseWriter, r *http.Request, byBody bool) (id string, e
 			token = who.Token
 		}
 	}
-	return Key(r, user, token, r.Method, r.URL.EscapedPath(), r.URL.Query().Encode(), string(body)), nil
+	return Key(r, user, token, r.Method, r.URL.EscapedPath(), r.URL.Query().Encode(), string(body))
 }
 
 func send(w http.ResponseWriter, status int, body []byte) {
