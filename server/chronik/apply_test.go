@@ -354,6 +354,25 @@ func TestApplyAsksBeforeTheFirstChange(t *testing.T) {
 	}
 }
 
+func TestApplyChecksDeadLettersAfterEarlierSteps(t *testing.T) {
+	withEmptyCluster(t)
+	applies(t, "topics: [{name: a}, {name: c, configs: {cleanup.policy: compact}}]", exitOK, "2 created")
+	applies(t, "{topics: [{name: c}], queues: [{name: q, topics: [a], dead_letter_topic: c}]}", exitOK, "1 created, 1 updated", "--allow-data-loss")
+}
+
+func TestApplyTakesOverOnlyWithWriteOnTheDeadLetters(t *testing.T) {
+	withEmptyCluster(t)
+	applies(t, `{topics: [{name: a}], users: [{name: ci, roles: admin}, {name: b}], acls: [{principal: "User:b", operation: All, type: Topic, name: a},
+		{principal: "User:b", operation: Describe, type: Topic, name: dead}, {principal: "User:b", operation: DescribeConfigs, type: Topic, name: dead},
+		{principal: "User:b", operation: All, type: Group, name: q}]}`, exitOK, "7 created")
+	const file = "queues: [{name: q, topics: [a], dead_letter_topic: dead}]"
+	creator, _ := asToken(t, "ci")
+	applies(t, file, exitOK, "1 created", creator...)
+	must(t, "", "user", "delete", "ci")
+	successor, _ := asToken(t, "b")
+	applies(t, file, exitFailed, `lack Write on topic "dead"`, successor...)
+}
+
 func TestExportNamesWhatACopyWouldLack(t *testing.T) {
 	withNode(t)
 	applies(t, `{topics: [{name: gone}, {name: a}], queues: [{name: q, topics: [gone]}], schemas: [{subject: j, schemaType: JSON, schema: {type: object, title: a}}],

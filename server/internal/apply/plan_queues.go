@@ -103,12 +103,8 @@ func (p *planner) planQueue(want manifest.Queue) {
 	if step.Details = append(step.Details, hook.details...); len(step.Details) == 0 {
 		return
 	}
-	trial, method := spec, http.MethodPut
-	trial.ValidateOnly = true
-	if exists {
-		method = http.MethodPatch
-	}
-	step.check = validates(method, client.Path("queues", want.Name), trial)
+	rerouted := spec.DeadLetterTopic != before.Spec.DeadLetterTopic || !slices.Equal(spec.Topics, before.Spec.Topics)
+	step.check = p.checkQueue(want.Name, spec, rerouted, newOwner != nil)
 	step.run = func(ctx context.Context, api *client.Client) error {
 		if !exists {
 			if _, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
@@ -119,6 +115,28 @@ func (p *planner) planQueue(want manifest.Queue) {
 		return err
 	}
 	p.add(step)
+}
+
+// checkQueue asks a node about a queue's settings. A node judges the dead-letter topic by the current state, so the
+// trial omits one that an earlier step changes. A node also keeps an owner whose successor lacks Write on it.
+func (p *planner) checkQueue(name string, trial client.QueueSpec, rerouted, takesOver bool) check {
+	method, dead := http.MethodPut, trial.DeadLetterTopic
+	if _, exists := p.have.Queues[name]; exists {
+		method = http.MethodPatch
+	}
+	altersDead := slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Action == Update && s.Kind == "topic" && s.Name == dead })
+	omitted := rerouted && altersDead
+	trial.ValidateOnly, trial.NoDeadLetters = true, trial.NoDeadLetters || omitted
+	validate := validates(method, client.Path("queues", name), trial)
+	if dead == "" || !omitted && !takesOver {
+		return validate
+	}
+	return func(ctx context.Context, c *Cluster, s *State) error {
+		if err := validate(ctx, c, s); err != nil {
+			return err
+		}
+		return needs(auth.Write, auth.Topic, dead)(ctx, c, s)
+	}
 }
 
 // checkQueueTopics checks only topics that the queue gains, as a node does.
