@@ -84,6 +84,19 @@ func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 	}
 }
 
+// The registry ignores the field, so the request is a change.
+func TestRetryInTheRegistryIgnoresValidateOnly(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	const set, first = "PUT /registry/config", `{"compatibility":"FULL","validate_only":true}`
+	call(t, n, set, first, jsonType, "Idempotency-Key: k").want(t, http.StatusOK)
+	call(t, n, set, `{"compatibility":"NONE"}`, jsonType).want(t, http.StatusOK)
+	call(t, n, set, first, jsonType, "Idempotency-Key: k").want(t, http.StatusOK)
+	if got := call(t, n, "GET /registry/config", "").want(t, http.StatusOK); !strings.Contains(string(got.body), "NONE") {
+		t.Errorf("the retry has undone a newer change: %s", got.body)
+	}
+}
+
 func TestRetryDoesNotUndoANewerPassword(t *testing.T) {
 	parallel(t)
 	n := Start(t, WithSecret(t), NoSync())

@@ -67,9 +67,9 @@ func NewRouter(d Deps, chain *middleware.Chain) *Router {
 		switch {
 		case d.Replayer == nil:
 		case method == http.MethodPost && strings.HasPrefix(pattern, "/subjects/") && strings.HasSuffix(pattern, "/versions"):
-			h = d.Replayer.WrapCreate(h)
+			h = d.Replayer.Lenient().WrapCreate(h)
 		case method != http.MethodGet && method != http.MethodPost: // any other POST is a query
-			h = d.Replayer.Wrap(h, nil)
+			h = d.Replayer.Lenient().Wrap(h, nil)
 		}
 		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, h)})
 	}
