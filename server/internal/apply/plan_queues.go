@@ -103,8 +103,7 @@ func (p *planner) planQueue(want manifest.Queue) {
 	if step.Details = append(step.Details, hook.details...); len(step.Details) == 0 {
 		return
 	}
-	rerouted := spec.DeadLetterTopic != before.Spec.DeadLetterTopic || !slices.Equal(spec.Topics, before.Spec.Topics)
-	step.check = p.checkQueue(want.Name, spec, rerouted, newOwner != nil)
+	step.check = p.checkQueue(want.Name, spec, spec.DeadLetterTopic != before.Spec.DeadLetterTopic, newOwner != nil)
 	step.run = func(ctx context.Context, api *client.Client) error {
 		if !exists {
 			if _, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
@@ -118,14 +117,13 @@ func (p *planner) planQueue(want manifest.Queue) {
 }
 
 // checkQueue asks a node about a queue's settings. A node judges the dead-letter topic by the current state, so the
-// trial omits one that an earlier step changes. A node also keeps an owner whose successor lacks Write on it.
-func (p *planner) checkQueue(name string, trial client.QueueSpec, rerouted, takesOver bool) check {
+// trial omits one that is still compacted. A node also keeps an owner whose successor lacks Write on it.
+func (p *planner) checkQueue(name string, trial client.QueueSpec, redirects, takesOver bool) check {
 	method, dead := http.MethodPut, trial.DeadLetterTopic
 	if _, exists := p.have.Queues[name]; exists {
 		method = http.MethodPatch
 	}
-	altersDead := slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Action == Update && s.Kind == "topic" && s.Name == dead })
-	omitted := rerouted && altersDead
+	omitted := redirects && p.effective(p.have.Topics[dead].Configs).Compact
 	trial.ValidateOnly, trial.NoDeadLetters = true, trial.NoDeadLetters || omitted
 	validate := validates(method, client.Path("queues", name), trial)
 	if dead == "" || !omitted && !takesOver {
