@@ -436,6 +436,23 @@ func TestClassicMembersFitIntoADowngrade(t *testing.T) {
 	}
 }
 
+func TestHTTPMemberCannotOutgrowADowngrade(t *testing.T) {
+	w := newMixedWorld(t, "range")
+	w.start(viaConsumer, "", "t")
+	member := w.start(viaHTTP, "", "t")
+	w.run(9)
+	topics := make([]string, 15_000)
+	for i := range topics {
+		topics[i] = fmt.Sprintf("%0200d", i)
+	}
+	r := w.ask(func(token group.Token) group.Event {
+		return group.Attend{Token: token, MemberID: member.id, Session: classicSession, Topics: topics}
+	})
+	if !errors.Is(r.Err, group.ErrFull) {
+		t.Errorf("the poll returned %v", r.Err)
+	}
+}
+
 // If a classic member could select range, it would get every topic of one partition.
 func TestOnlyConsumerMembersSelectTheAssignor(t *testing.T) {
 	for _, kind := range []string{viaHTTP, viaClassic} {
