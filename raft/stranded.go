@@ -137,7 +137,7 @@ func (n *Node) discoverPeers() {
 }
 
 // hasLostController reports whether a learner should forget a controller that is silent and does not respond.
-// Voters have the election timeout for that, which allows for slow disks, so a learner follows their judgment.
+// Voters have the election timeout for that, which allows for slow disks, so a learner follows their decision.
 func hasLostController(own Status, responses []helloResponse) bool {
 	follows := func(g helloResponse) bool { return g.Leader != 0 && slices.Contains(g.Electors, g.Self.RaftID) }
 	return own.leader != 0 && !slices.Contains(own.voters, own.RaftID) && !slices.ContainsFunc(responses, follows)

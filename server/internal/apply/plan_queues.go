@@ -78,7 +78,7 @@ func (p *planner) planQueue(want manifest.Queue) {
 	spec.NoPush = want.Push == nil && have.Push != nil
 	newOwner := p.takeOver(have.NeedsOwner, queueOwners(have)...)
 	if spec.Where == have.Where && newOwner == nil {
-		spec.Where = "" // whoever sends a filter becomes its owner, and may be allowed to read fewer schemas
+		spec.Where = "" // the user who sends a filter becomes its owner, and may be allowed to read fewer schemas
 	}
 
 	after := want
@@ -116,7 +116,7 @@ func (p *planner) planQueue(want manifest.Queue) {
 	p.add(step)
 }
 
-// checkQueue asks a node about a queue's settings. A node judges the dead-letter topic by the current state, so the
+// checkQueue has a node validate a queue's settings. A node checks the dead-letter topic as it is now, so the
 // trial omits one that is still compacted. A node also keeps an owner whose successor lacks Write on it.
 func (p *planner) checkQueue(name string, trial client.QueueSpec, redirects, takesOver bool) check {
 	method, dead := http.MethodPut, trial.DeadLetterTopic

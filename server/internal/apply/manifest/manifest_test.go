@@ -163,7 +163,7 @@ func TestDirectoryOfAConfigMap(t *testing.T) {
 	}
 	for name, target := range links {
 		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
-			t.Skip(err)
+			t.Fatal(err)
 		}
 	}
 	m, err := Load([]string{dir, filepath.Join(dir, "a.yaml")}, environment(""))
@@ -186,7 +186,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add("x-a: &a {name: ~}\nqueues: [{<<: *a, topics: a, dead_letter_topic: b}]")
 	f.Fuzz(func(t *testing.T, text string) {
 		if strings.Contains(text, "_file") || strings.Contains(text, `\x`) {
-			t.Skip("it may name any file")
+			return // it could name any file
 		}
 		m, err := load(text)
 		if err != nil {
