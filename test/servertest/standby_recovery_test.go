@@ -9,6 +9,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
@@ -552,4 +554,52 @@ func TestAdoptedLogsSurviveTheLossOfTheirLeader(t *testing.T) {
 	c.Nodes[leader-1].Kill()
 	produceValues(t, n, "t", "new")
 	awaitCopied(t, n, c.Nodes[leader%3], "t")
+}
+
+func groupSync(m client.Mirror) client.MirrorSync {
+	return m.Sync[slices.IndexFunc(m.Sync, func(s client.MirrorSync) bool { return s.Kind == "groups" })]
+}
+
+// The first success must include the offsets, because an operator may fail over at once.
+func TestFirstCopyOfGroupsHasTheOffsets(t *testing.T) {
+	for _, kind := range []string{"mirror", "standby", "adoption"} {
+		t.Run(kind, func(t *testing.T) {
+			parallel(t)
+			opts := []Option{withMirrors(t), NoSync(), WithTuning(node.Tuning{MirrorInterval: time.Second})}
+			source, n := Start(t, opts...), Start(t, opts...)
+			createSourceTopic(t, source, "t", 1, nil)
+			produceValues(t, source, "t", "a", "b")
+			call(t, source, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
+			settings := standbySettings(kind == "adoption", source)
+			settings.Standby = kind != "mirror"
+			if kind == "adoption" {
+				createMirror(t, n, standbySettings(false, source))
+				awaitStandby(t, n)
+				promoteStandby(t, n, true)
+				call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+				call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+			}
+			createMirror(t, n, settings)
+			m := awaitMirror(t, n, "a copy of the groups", func(m client.Mirror) bool { return !groupSync(m).SyncedAt.IsZero() })
+			if count := groupSync(m).Count; count != 1 {
+				t.Fatalf("%d groups are copied", count)
+			}
+			if got := committed(t, n, "g"); got != "[0]" {
+				t.Errorf("the group is at %s", got)
+			}
+		})
+	}
+}
+
+func TestForcedPromotionBeforeTheFirstCopyOfGroups(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, nil)
+	call(t, source, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
+	openKafkaTransaction(t, source, "t", "open")
+	createMirror(t, n, standbySettings(false, source))
+	awaitMirror(t, n, "the cause", func(m client.Mirror) bool { return strings.Contains(m.Error, "waiting for the records of t/0") })
+	warnings := promoteStandby(t, n, true).Warnings
+	wantListed(t, warnings, "it is unknown when group offsets were last copied")
+	wantListed(t, warnings, "their consumers may also skip records")
 }

@@ -90,8 +90,8 @@ func (r *runner) newStandby(m *catalog.Mirror) *standby {
 
 func (r *runner) roundInterval() time.Duration { return max(r.o.Interval/10, 20*time.Millisecond) }
 
-// follow runs rounds until ctx is done.
-func (s *standby) follow(ctx context.Context) {
+// follow runs rounds until ctx is done. It calls topicsKnown after each one that is not part of an adoption.
+func (s *standby) follow(ctx context.Context, topicsKnown func()) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		m, err := s.mirror()
@@ -103,6 +103,9 @@ func (s *standby) follow(ctx context.Context) {
 			retry.Sleep(ctx, s.o.Interval)
 		case !m.Paused && m.Standby.Halted == "":
 			_, _ = s.round(ctx, nil) // the status shows the error
+			if !m.Standby.Adopting {
+				topicsKnown()
+			}
 			if s.cluster.Fence.IsOf(s.fenceAt(0).Fence) {
 				_ = s.releaseSource(ctx) // the next round repeats it
 			}

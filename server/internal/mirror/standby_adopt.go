@@ -83,10 +83,7 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]int64) error {
 	clear(s.positions)
 	s.waiting = nil
-	s.state.mu.Lock()
-	delete(s.state.kinds, mirrorspec.SyncState)
-	s.state.mu.Unlock()
-	if err := s.update(ctx, func(m *catalog.Mirror) error { m.LastSync.State = time.Time{}; return nil }); err != nil {
+	if err := s.forgetSync(ctx, mirrorspec.SyncState); err != nil {
 		return err
 	}
 	if err := cmp.Or(s.rewindGroups(ctx, forks, true), s.rebaseQueues(ctx, forks, 0)); err != nil {
@@ -100,6 +97,14 @@ func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]in
 		}
 		return err
 	})
+}
+
+// forgetSync precedes a change after which the last copy of a kind no longer describes this cluster.
+func (s *standby) forgetSync(ctx context.Context, kind string) error {
+	s.state.mu.Lock()
+	delete(s.state.kinds, kind)
+	s.state.mu.Unlock()
+	return s.update(ctx, s.storeLastSync)
 }
 
 func (s *standby) sourceTakeovers(e *hosted.TopicEntry) domain.Takeovers {

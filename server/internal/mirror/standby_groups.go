@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 )
 
@@ -75,6 +76,9 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 // rewindGroups limits the local offsets to the records that stay, and marks them as copies. With
 // onlyAhead, it leaves the groups alone whose offsets are within those records.
 func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64, onlyAhead bool) error {
+	if err := s.forgetSync(ctx, mirrorspec.SyncGroups); err != nil {
+		return err
+	}
 	groups, err := s.o.Groups.List(ctx)
 	if err != nil {
 		return err

@@ -152,6 +152,7 @@ type synced struct {
 	skipped  []string
 	warnings []string
 	idle     bool // every topic is paused or stopped, so that nothing is newer than before
+	partial  bool // a part is not newer than before, so the time of the last success stays
 }
 
 // startSyncs repeats each kind of synchronization on its own, so that a slow one delays no other.
@@ -177,8 +178,7 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 		})
 	}
 	if r.standby != nil {
-		close(topicsKnown)
-		wg.Go(func() { r.standby.follow(ctx) })
+		wg.Go(func() { r.standby.follow(ctx, sync.OnceFunc(func() { close(topicsKnown) })) })
 	}
 	if r.standby != nil && !m.Paused && !m.Promoted {
 		wg.Go(func() { retry.Every(ctx, 6*r.o.Interval, func() { _ = r.deleteGroups(ctx) }) }) // the copy of the offsets reports the same errors
@@ -213,7 +213,7 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	failedBefore := status.Error != ""
 	if status.Error = ""; err != nil {
 		status.Error = fmt.Sprintf("%.600v", err)
-	} else if !result.idle {
+	} else if !result.idle && !result.partial {
 		status.SyncedAt = cmp.Or(result.at, began)
 	}
 	warnedBefore := r.state.warnings
@@ -233,12 +233,14 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 		r.o.Logger.Warn("a mirror cannot synchronize; it keeps retrying", "mirror", r.name, "kind", kind, "error", status.Error)
 	}
 	if err != nil && !failedBefore || warnsAnew {
-		_ = r.update(limited, func(m *catalog.Mirror) error { // without it, a forced promotion reports older times
-			m.LastSync = new(r.state.report()).last()
-			return nil
-		})
+		_ = r.update(limited, r.storeLastSync) // without it, a forced promotion reports older times
 	}
 	return err
+}
+
+func (r *runner) storeLastSync(m *catalog.Mirror) error {
+	m.LastSync = new(r.state.report()).last()
+	return nil
 }
 
 // awaitedKind is the synchronization after which the status has the topics, and the warnings about all patterns.
@@ -267,8 +269,15 @@ func (r *runner) followed(m *catalog.Mirror) (topics []string) {
 	return topics
 }
 
+// hasListedTopics reports whether the source's list of topics has been copied. Until then, the mirror may lack any topic.
+func (r *runner) hasListedTopics() bool {
+	kinds := r.state.report().Kinds
+	return !cmp.Or(kinds[mirrorspec.SyncTopics].SyncedAt, kinds[mirrorspec.SyncMetadata].SyncedAt).IsZero()
+}
+
 // syncGroups copies committed offsets. final lists the topics of a promotion, for which nothing may be left out.
 func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error) {
+	hasList := r.hasListedTopics()
 	m, err := r.mirror()
 	if err != nil {
 		return synced{}, err
@@ -278,7 +287,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 		topics = r.followed(m)
 	}
 	if len(topics) == 0 {
-		return synced{idle: len(m.Topics) > 0}, nil
+		return synced{idle: len(m.Topics) > 0 || !hasList}, nil
 	} else if err := r.checkSourceID(ctx, m); err != nil {
 		return synced{}, err
 	}
@@ -307,7 +316,10 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 			err = errors.New(why)
 		}
 	}
-	return synced{count: result.Copied, skipped: result.Skipped, warnings: unmatched("group", m.Settings.Groups, result.Matched)}, err
+	return synced{
+		count: result.Copied, skipped: slices.Concat(result.Skipped, result.Omitted), warnings: unmatched("group", m.Settings.Groups, result.Matched),
+		partial: len(result.Omitted) > 0 || r.standby != nil && !hasList,
+	}, err
 }
 
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.

@@ -123,7 +123,9 @@ func TestSync(t *testing.T) {
 		must(t, meta.AwaitCommitted(t.Context()))
 	}
 
-	want := offsetsync.Result{Copied: 3, Skipped: []string{"queue", "used"}, Clamped: []string{"ahead"}}
+	want := offsetsync.Result{
+		Copied: 3, Skipped: []string{"queue", "used"}, Omitted: []string{"inside: orders/1 is not being copied"}, Clamped: []string{"ahead"},
+	}
 	wantSync(t, request(source, nodes[0], since), want)
 	wantOffsets(t, local, "inside", "orders/0=5 epoch -1 of inside")
 	wantOffsets(t, local, "ahead", "orders/0=10 epoch -1 of ahead")

@@ -60,6 +60,7 @@ type Result struct {
 	Matched []string // all matching groups, even those without such offsets
 	Copied  int      // groups that now have the source's offsets, whether or not they changed
 	Skipped []string // "GROUP: reason", sorted
+	Omitted []string // "GROUP: reason" for those with an offset on a partition that Logs omits, sorted
 	Clamped []string // copied groups with an offset beyond the local end, sorted
 	// Outdated describes, by topic, a skipped group that would continue from an older copy of its offsets, or from none.
 	Outdated map[string]string
@@ -97,7 +98,15 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	for _, id := range slices.Sorted(maps.Keys(offsets)) {
 		g := coordinator.MirroredGroup{Group: id, DespiteMembers: r.Overwrite}
 		g.Offsets, clamped[id] = Clamp(offsets[id], logs)
-		g.Complete = r.Overwrite && len(g.Offsets) == len(offsets[id])
+		omitted := slices.IndexFunc(offsets[id], func(o coordinator.Committed) bool {
+			_, ok := logs[Partition(o.TopicPartition)]
+			return !ok
+		})
+		if omitted >= 0 {
+			o := offsets[id][omitted]
+			res.Omitted = append(res.Omitted, fmt.Sprintf("%s: %s/%d is not being copied", id, o.Topic, o.Partition))
+		}
+		g.Complete = r.Overwrite && omitted < 0
 		if len(g.Offsets) > 0 {
 			groups = append(groups, g)
 		}
