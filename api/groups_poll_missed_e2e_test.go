@@ -296,6 +296,35 @@ func TestGroupPollsWithoutRecordingItsStart(t *testing.T) {
 	join(t, n, "t").poll("8 9", "")
 }
 
+// hookedSeats runs a function once, between a member's assignment and its read.
+type hookedSeats struct {
+	api.Groups
+	hook atomic.Pointer[func()]
+}
+
+func (g *hookedSeats) Attend(ctx context.Context, a coordinator.Attendance) (coordinator.Seat, error) {
+	seat, err := g.Groups.Attend(ctx, a)
+	if hook := g.hook.Swap(nil); hook != nil {
+		(*hook)()
+	}
+	return seat, err
+}
+
+// The coordinator's node can also learn of the new topic later than the member's.
+func TestGroupIgnoresTheLogStartOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+	g := new(hookedSeats)
+	n := servertest.Start(t, servertest.WithAPIDeps(func(d *api.Deps) { g.Groups, d.Groups = d.Groups, g }))
+	produceDigits(t, n, "t")
+	trim(t, n, 0, 8)
+	m := join(t, n, "t")
+	g.hook.Store(new(func() {
+		call(t, n, "DELETE /v1/topics/t", nil).want(http.StatusNoContent)
+		produceDigits(t, n, "t")
+	}))
+	m.poll("0 1 2 3 4 5 6 7 8 9", "")
+}
+
 // hookedReads lets a test replace the reads of a node.
 type hookedReads struct {
 	api.Broker

@@ -82,7 +82,7 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 		}
 		ps := partitionState{topicState: ts, partition: a.Partition, end: NoLimit}
 		switch {
-		case a.Offset >= 0 && a.TopicID != ([16]byte{}) && a.TopicID != [16]byte(ts.topic.ID):
+		case a.TopicID != ([16]byte{}) && a.TopicID != [16]byte(ts.topic.ID): // an offset or a log start of a deleted topic
 			ps.autoReset = true
 			starts = append(starts, ps.commit())
 		case a.Offset < 0 && (r.opts.Latest || r.opts.Time >= 0):
