@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,14 +102,22 @@ func (c *Coordinator) isFinalized() bool {
 func (s *shard) seatStarts(id string, assigned []Assigned) (starts []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.groups[id]
+	e, firstAdded := s.groups[id], map[string]int32{}
 	for i := range assigned {
 		a := &assigned[i]
 		if a.Offset > 0 || e == nil {
 			continue
 		}
 		start := int64(UnknownStart)
-		if k, ok := s.committed(e, a.TopicPartition); ok && k.Offset == a.Offset {
+		switch k, ok := s.committed(e, a.TopicPartition); {
+		case !ok: // the marker of an added partition may be in flight, or have failed
+			if _, seen := firstAdded[a.Topic]; !seen {
+				firstAdded[a.Topic] = s.firstAdded(e, a.Topic)
+			}
+			if a.Partition >= firstAdded[a.Topic] {
+				start = 0
+			}
+		case k.Offset == a.Offset:
 			start = firstUnread(&k.Commit)
 		}
 		if a.Offset == 0 && start == 0 { // an ordinary commit
@@ -122,8 +131,18 @@ func (s *shard) seatStarts(id string, assigned []Assigned) (starts []int64) {
 	return starts
 }
 
-// keepOffsets changes the commits of LogStart so that they neither replace a position, nor start a group in a topic
-// that is being restored. Called with mu held.
+// firstAdded returns the first partition that is known to be newer than a group. Called with mu held.
+func (s *shard) firstAdded(e *entry, topic string) int32 {
+	if t, err := s.c.o.Topics.Topic(topic); err == nil {
+		if known, exact := s.knownPartitions(e, t); exact {
+			return known
+		}
+	}
+	return math.MaxInt32
+}
+
+// keepOffsets changes the commits of LogStart so that they neither replace a position or a mirror's copy, nor start a
+// group in a topic that is being restored. Called with mu held.
 func (s *shard) keepOffsets(e *entry, offsets map[group.TopicPartition]group.Commit) {
 	maps.DeleteFunc(offsets, func(tp group.TopicPartition, o group.Commit) bool {
 		if !isStartMarker(&o) {
@@ -134,7 +153,8 @@ func (s *shard) keepOffsets(e *entry, offsets map[group.TopicPartition]group.Com
 			o.Offset = 0
 			offsets[tp] = o
 		}
-		return ok && firstUnread(&k.Commit) != UnknownStart || e.commits[tp] > 0 || e.promised[tp] > 0 || s.isRestoring(o.TopicID)
+		keep := ok && (k.Mirrored || firstUnread(&k.Commit) != UnknownStart)
+		return keep || e.commits[tp] > 0 || e.promised[tp] > 0 || s.isRestoring(o.TopicID)
 	})
 }
 

@@ -1,6 +1,8 @@
 package coordinator_test
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
@@ -269,6 +273,45 @@ func TestGroupOfUnknownAgeRecordsLogStarts(t *testing.T) {
 		g.recordLogStart(g.expectSeat(skipsHistory, 0, coordinator.UnknownStart), 1, 7)
 		g.expectSeat(skipsHistory, 0, 7)
 		g.expectStored(want...)
+	}
+}
+
+// rejectingLogs fails the writes of start markers.
+type rejectingLogs struct{ *server.LedLogs }
+
+func (l rejectingLogs) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error) {
+	if bytes.Contains(r.Batch, []byte("chronik-start")) {
+		return nil, partition.ErrNotEnoughReplicas
+	}
+	return l.LedLogs.BeginBatch(ctx, topic, p, r)
+}
+
+// With UnknownStart, the member would record the log start, and never report what was deleted before it.
+func TestAddedPartitionCountsFromZeroWithoutItsMarker(t *testing.T) {
+	t.Parallel()
+	g := newStartingGroup(t)
+	g.c.Close()
+	g.c = start(t, g.n, coordinator.Options{Now: g.now, Logs: rejectingLogs{g.n.Broker.LedLogs()}})
+	g.grow(2)
+	g.commit(0, 5)
+	g.grow(3)
+	g.expectSeat(false, 0, coordinator.UnknownStart, 0)
+	g.expectStored("0:5:")
+}
+
+// A source whose coordinator is of 0.4.0 lists the metadata of a marker with offset 0.
+func TestLogStartDoesNotReplaceAMirroredOffset(t *testing.T) {
+	t.Parallel()
+	g := newStartingGroup(t)
+	since := g.now()
+	f := coordinator.Front{Coordinator: g.c, Cluster: g.n.Broker}
+	copied := []coordinator.Committed{{TopicPartition: group.TopicPartition{Topic: "t"}, Commit: group.Commit{Metadata: "chronik-start"}}}
+	f.Mirror(t.Context(), map[string]int64{"t": since.UnixMilli()}, []coordinator.MirroredGroup{{Group: "g", Offsets: copied}})
+	g.expectListed(1)
+	g.recordLogStart(g.expectSeat(false, coordinator.UnknownStart), 0, 7)
+	g.must(g.c.Leave(t.Context(), "g", group.Leave{MemberID: hosted(1)}))
+	if skipped := mirrorOffset(t, g.n, g.c, "g", since, 9); skipped != "" {
+		t.Error(skipped)
 	}
 }
 
