@@ -123,6 +123,6 @@ func (c StorageConfirmCmd) Run(ctx context.Context, streams Streams) error {
 	if c.JSON() {
 		return writeJSON(streams.Out, body)
 	}
-	_, err = fmt.Fprintf(streams.Out, "confirmed the %s; check the result with chronik storage status\n", change)
+	_, err = fmt.Fprintf(streams.Out, "confirmed the %s; while the cluster has an object store, chronik storage status shows the result\n", change)
 	return err
 }
