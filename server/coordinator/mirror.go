@@ -40,6 +40,8 @@ type MirroredGroup struct {
 	DespiteMembers bool `json:",omitempty"`
 	// Complete deletes the group's other offsets on the mirrored topics.
 	Complete bool `json:",omitempty"`
+	// WithoutStarts makes Complete delete the start markers too.
+	WithoutStarts bool `json:",omitempty"`
 }
 
 // MirrorResult is the outcome for one group. If it is zero, the group has the offsets.
@@ -197,7 +199,7 @@ func (s *shard) forgetOthers(since map[string]int64, g MirroredGroup) error {
 	}
 	return s.forget(g.Group, func(e *entry) (drop []group.TopicPartition, all bool, _ error) {
 		for tp, k := range e.offsets {
-			if _, mirrored := since[tp.Topic]; mirrored && !there[tp] && !isStartMarker(&k.Commit) {
+			if _, mirrored := since[tp.Topic]; mirrored && !there[tp] && (g.WithoutStarts || !isStartMarker(&k.Commit)) {
 				drop = append(drop, tp)
 			}
 		}

@@ -601,5 +601,44 @@ func TestForcedPromotionBeforeTheFirstCopyOfGroups(t *testing.T) {
 	awaitMirror(t, n, "the cause", func(m client.Mirror) bool { return strings.Contains(m.Error, "waiting for the records of t/0") })
 	warnings := promoteStandby(t, n, true).Warnings
 	wantListed(t, warnings, "it is unknown when group offsets were last copied")
-	wantListed(t, warnings, "their consumers may also skip records")
+	wantListed(t, warnings, "without copied offsets may skip records")
+}
+
+func TestDrillLeavesNoOffsets(t *testing.T) {
+	source, n := startStandby(t, WithTuning(node.Tuning{MirrorInterval: time.Second}))
+	produceValues(t, source, "t", "a", "b", "c")
+	awaitStandby(t, n)
+	promoteStandby(t, n, true)
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
+	commitOffset(t, n, "idle", "t", 3)
+	polled, acked := newWorker(t, "session_ms", 60_000), newWorker(t, "session_ms", 60_000)
+	polled.group, acked.group = "polled", "acked"
+	for _, w := range []*worker{polled, acked} {
+		if got := w.poll(n, 20*time.Second).values()[0]; !slices.Equal(got, []string{"b", "c"}) {
+			t.Fatalf("group %s has read %q", w.group, got)
+		}
+	}
+	acked.done(n, 0)
+	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+
+	createMirror(t, n, standbySettings(true, source))
+	awaitStandby(t, n)
+	promoteStandby(t, n, true)
+	for _, group := range []string{"idle", "acked"} {
+		if at := committedOffset(t, n, group, "t"); at != -1 {
+			t.Errorf("group %s is still at %d", group, at)
+		}
+	}
+	if got := polled.poll(n, 20*time.Second).values()[0]; !slices.Equal(got, []string{"a", "b", "c"}) {
+		t.Errorf("the group that has only polled reads %q", got)
+	}
+}
+
+func TestEmptyStandbyReportsNoCopyOfALostSource(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createMirror(t, n, standbySettings(false, source))
+	awaitStandby(t, n)
+	source.Kill()
+	awaitMirror(t, n, "an error of the groups", func(m client.Mirror) bool { return groupSync(m).Error != "" })
 }

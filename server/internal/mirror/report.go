@@ -26,10 +26,8 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 		p.ClampedGroups = sync.Clamped
 		warnings = append(warnings, "records that the source received after it was last seen may also be missing, and so may a part of a committed transaction")
 		if len(m.Settings.Groups) > 0 {
-			warnings = append(warnings, lastCopied("group offsets", sync.last().Groups)+"; consumers read later records again")
-			if sync.last().Groups.IsZero() {
-				warnings = append(warnings, "groups may lack the source's offsets, so their consumers may also skip records; check the offsets before you start them")
-			}
+			warnings = append(warnings, lastCopied("group offsets", sync.last().Groups)+
+				"; consumers read later records again, and those of a group without copied offsets may skip records")
 		}
 		if m.Settings.ACLs {
 			warnings = append(warnings, lastCopied("ACLs", sync.last().ACLs)+"; later changes are missing")

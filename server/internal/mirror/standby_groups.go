@@ -1,10 +1,13 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -44,6 +47,26 @@ func (s *Service) DetachGroup(ctx context.Context, group string) error {
 	return nil
 }
 
+// groupCopier repeats a standby's copy of the groups. It looks for deleted ones less often, because that reads all local groups.
+type groupCopier struct {
+	*runner
+	deletedAt time.Time
+}
+
+// copy is partial until the deletions have covered all topics once, because the offsets of a drill would skip records.
+func (c *groupCopier) copy(ctx context.Context) (synced, error) {
+	var failed error
+	if c.hasListedTopics() && time.Since(c.deletedAt) > 6*c.o.Interval {
+		failed = c.deleteGroups(ctx)
+		if failed == nil {
+			c.deletedAt = time.Now()
+		}
+	}
+	result, err := c.syncGroups(ctx, nil)
+	result.partial = result.partial || c.deletedAt.IsZero()
+	return result, cmp.Or(err, failed)
+}
+
 // deleteGroups deletes the copied groups that have no offsets at the source.
 func (r *runner) deleteGroups(ctx context.Context) error {
 	m, err := r.mirror()
@@ -65,16 +88,39 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 	if m, err := r.confirm(ctx); err != nil || m.Promoted {
 		return err
 	}
+	since := overwriting(topics)
 	return forEach(len(deleted), func(i int) error {
-		if err := r.o.DeleteGroup(ctx, deleted[i]); !errors.Is(err, group.ErrNotEmpty) && !errors.Is(err, group.ErrUnknownGroup) {
+		switch err := r.o.DeleteGroup(ctx, deleted[i]); {
+		case errors.Is(err, group.ErrNotEmpty): // its members here must not keep the offsets alive
+			return r.replaceOffsets(ctx, since, coordinator.MirroredGroup{Group: deleted[i], Complete: true})
+		case errors.Is(err, group.ErrUnknownGroup):
+			return nil
+		default:
 			return err
 		}
-		return nil
 	})
 }
 
-// rewindGroups limits the local offsets to the records that stay, and marks them as copies. With
-// onlyAhead, it leaves the groups alone whose offsets are within those records.
+// overwriting returns the argument with which Groups.Mirror replaces all local commits on some topics.
+func overwriting(topics []string) map[string]int64 {
+	since := make(map[string]int64, len(topics))
+	for _, name := range topics {
+		since[name] = math.MaxInt64
+	}
+	return since
+}
+
+func (r *runner) replaceOffsets(ctx context.Context, since map[string]int64, g coordinator.MirroredGroup) error {
+	g.DespiteMembers = true
+	if result := r.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; result.Failed != "" {
+		return fmt.Errorf("replace the offsets of group %.100q: %s", g.Group, result.Failed)
+	}
+	return nil
+}
+
+// rewindGroups limits the local offsets to the records that stay, and marks them as copies. It deletes the start markers,
+// because a log may begin earlier when it is copied again. With onlyAhead, it leaves the groups alone whose offsets are
+// within those records.
 func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64, onlyAhead bool) error {
 	if err := s.forgetSync(ctx, mirrorspec.SyncGroups); err != nil {
 		return err
@@ -83,25 +129,29 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 	if err != nil {
 		return err
 	}
+	ends := map[string]domain.Takeover{}
+	for id, offsets := range forks {
+		if e := s.replicas.Cache().TopicByID(id); e != nil {
+			ends[e.Topic.Name] = domain.Takeover{Ends: offsets}
+		}
+	}
+	since := overwriting(slices.Collect(maps.Keys(ends)))
 	return forEach(len(groups), func(i int) error {
 		d, err := s.o.Groups.Describe(ctx, groups[i].Group)
 		if err != nil {
 			return err
 		}
-		g, since, lowered := coordinator.MirroredGroup{Group: groups[i].Group, DespiteMembers: true}, map[string]int64{}, false
+		g, lowered := coordinator.MirroredGroup{Group: groups[i].Group, Complete: true, WithoutStarts: true}, false
 		for _, o := range d.Offsets {
-			if e, _ := s.replicas.Cache().Topic(o.Topic); e != nil && forks[e.Topic.ID] != nil && o.Offset >= 0 {
-				end := domain.Takeover{Ends: forks[e.Topic.ID]}.End(o.Partition)
+			if fork, forked := ends[o.Topic]; forked && o.Offset >= 0 {
+				end := fork.End(o.Partition)
 				lowered, o.Offset = lowered || o.Offset > end, min(o.Offset, end)
-				g.Offsets, since[o.Topic] = append(g.Offsets, o), math.MaxInt64
+				g.Offsets = append(g.Offsets, o)
 			}
 		}
-		if len(g.Offsets) == 0 || onlyAhead && !lowered {
+		if onlyAhead && !lowered {
 			return nil
 		}
-		if r := s.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; r.Failed != "" {
-			return fmt.Errorf("lower the offsets of group %.100q: %s", g.Group, r.Failed)
-		}
-		return nil
+		return s.replaceOffsets(ctx, since, g)
 	})
 }

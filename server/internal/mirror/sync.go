@@ -180,11 +180,12 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 	if r.standby != nil {
 		wg.Go(func() { r.standby.follow(ctx, sync.OnceFunc(func() { close(topicsKnown) })) })
 	}
-	if r.standby != nil && !m.Paused && !m.Promoted {
-		wg.Go(func() { retry.Every(ctx, 6*r.o.Interval, func() { _ = r.deleteGroups(ctx) }) }) // the copy of the offsets reports the same errors
+	copyGroups := func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, nil) }
+	if r.standby != nil {
+		copyGroups = (&groupCopier{runner: r}).copy
 	}
 	repeat(mirrorspec.SyncTopics, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncTopics(ctx, nil) })
-	repeat(mirrorspec.SyncGroups, r.o.Interval/2, func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, nil) })
+	repeat(mirrorspec.SyncGroups, r.o.Interval/2, copyGroups)
 	repeat(mirrorspec.SyncSchemas, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncSchemas(ctx, false) })
 	repeat(mirrorspec.SyncACLs, r.o.Interval, r.syncACLs)
 	if m.WideACLs && !m.Promoted {
@@ -286,9 +287,9 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	if final == nil {
 		topics = r.followed(m)
 	}
-	if len(topics) == 0 {
-		return synced{idle: len(m.Topics) > 0 || !hasList}, nil
-	} else if err := r.checkSourceID(ctx, m); err != nil {
+	if len(topics) == 0 && (len(m.Topics) > 0 || !hasList) {
+		return synced{idle: true}, nil
+	} else if err := r.checkSourceID(ctx, m); err != nil || len(topics) == 0 {
 		return synced{}, err
 	}
 	// A standby's applications keep running, so their offsets may never be stable before the fence.
@@ -318,7 +319,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	}
 	return synced{
 		count: result.Copied, skipped: slices.Concat(result.Skipped, result.Omitted), warnings: unmatched("group", m.Settings.Groups, result.Matched),
-		partial: len(result.Omitted) > 0 || r.standby != nil && !hasList,
+		partial: len(result.Omitted) > 0,
 	}, err
 }
 
@@ -423,6 +424,7 @@ func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
 }
 
 func (r *runner) syncACLs(ctx context.Context) (synced, error) {
+	hasList := r.hasListedTopics()
 	m, err := r.confirm(ctx)
 	if err == nil {
 		err = r.checkSourceID(ctx, m)
@@ -445,5 +447,6 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 			return nil
 		})
 	}
-	return synced{count: result.Count, skipped: result.Skipped, warnings: aclWarnings(&result), idle: len(topics) == 0 && len(m.Topics) > 0}, err
+	idle := len(topics) == 0 && (len(m.Topics) > 0 || !hasList)
+	return synced{count: result.Count, skipped: result.Skipped, warnings: aclWarnings(&result), idle: idle}, err
 }
