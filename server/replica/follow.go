@@ -124,7 +124,7 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 			return err
 		}
 	}
-	for {
+	for replaced := false; ; {
 		r.mu.Lock()
 		if partition.Marked(&h) {
 			_, err = r.recall(now, partition.Query{})
@@ -152,7 +152,17 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 				return context.Cause(ctx)
 			}
 		}
-		r.checkTakenState(&h)
+		if r.hasLostState(&h) && !replaced {
+			r.mu.Unlock()
+			if err := r.repair(epoch, r.saveEmptyState); err != nil {
+				return err
+			}
+			replaced = true
+			continue
+		} else if r.hasLostState(&h) {
+			r.st.ForgetAhead()
+			r.replaceLostState()
+		}
 		err := r.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
 		if err == nil {
 			r.append(batch, &gate{})

@@ -121,22 +121,43 @@ func (r *Replica) setUnconfirmed(unconfirmed bool) {
 	r.unconfirmedState = unconfirmed
 }
 
-// replaceLostState starts a new snapshot, because the saved one describes records that were lost in an unclean
-// election. The old one must not be sent to a follower or loaded after a restart. The caller holds mu.
+// After an unclean election, a snapshot from a former leader may describe lost records. It must be replaced on the disk
+// before new records take their offsets, because a restart would load it and not replay those.
+
+// saveEmptyState is the repair that replaces such a snapshot. It does not fail, so that a full disk cannot close the replica.
+func (r *Replica) saveEmptyState(context.Context) error {
+	end, empty := r.log.EndOffset(), partition.New(r.opts.Node, partition.DefaultConfig(), r.opts.Limits)
+	empty.ResetDerived(end)
+	if err := r.log.SaveState(end, empty.Snapshot(r.earliest()).Encode()); err != nil {
+		r.opts.Logger.Warn("partition state not saved", "topic", r.opts.Topic, "partition", r.opts.ID.Partition, "error", err)
+	}
+	return nil
+}
+
+// replaceLostState starts a new snapshot in the background, in case saveEmptyState could not. The caller holds mu.
 func (r *Replica) replaceLostState() {
 	r.replaceWindow(fileSet{})
 	r.snap.saved = 0
 	r.snapshotNow()
 }
 
-// checkTakenState discards a snapshot received from a leader if the next batch, h, shows that it is invalid.
-// That is so if the snapshot covers the batch's offsets, but the batch is from a later epoch. An unclean
-// election has then replaced the records that the snapshot describes. The caller holds mu.
-func (r *Replica) checkTakenState(h *record.Header) {
-	if r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch {
-		r.st.ForgetAhead()
-		r.replaceLostState()
+// dropStateBeforeLeading replaces a snapshot that is ahead of the log, if l elects this replica.
+func (r *Replica) dropStateBeforeLeading(l *partition.Leadership) {
+	r.mu.Lock()
+	if !r.st.Ahead() || l.Leader != r.opts.Node || l.LeaderEpoch < r.st.LeaderEpoch() || r.repairing || r.down != nil || r.cut != nil {
+		r.mu.Unlock()
+		return
 	}
+	woken := r.beginRepair()
+	r.mu.Unlock()
+	woken.wake()
+	_ = r.finishRepair(r.saveEmptyState) // requests report the error
+}
+
+// hasLostState reports whether a follower's next batch, h, shows that a snapshot received from a leader is invalid.
+// That is so if the snapshot covers the batch's offsets, but the batch is from a later epoch. The caller holds mu.
+func (r *Replica) hasLostState(h *record.Header) bool {
+	return r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch
 }
 
 // stateOffset returns the offset up to which an encoded snapshot covers the log.

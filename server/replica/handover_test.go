@@ -298,6 +298,51 @@ func TestFollowerForgetsTheStateAfterAnUncleanElection(t *testing.T) {
 	}
 }
 
+// A restart must replay the first records after an unclean election, even if no background snapshot has run.
+// If the disk is full, the replica must still forget the lost records, and stay open.
+func TestLostStateIsReplacedBeforeNewRecords(t *testing.T) {
+	for _, tc := range []struct{ leads, diskFull bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
+		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
+			h := newHandover(t, nil)
+			_ = h.leader.log.Trim(t.Context(), 2)
+			for range 3 { // the follower resets its log, installs the snapshot, and copies the first batches
+				exchange(t, h.leader.r, h.follower)
+				h.follower.log.cycle()
+			}
+			b := openBench(t, h.follower.log.crash(), func(o *Options) { o.Node, o.Go = 2, t.Cleanup })
+			b.r.BecomeFollower(1, 1)
+			if tc.diskFull {
+				b.log.saveErr = partition.ErrDiskFull
+			}
+			end := b.log.EndOffset()
+			if tc.leads {
+				b.r.BecomeLeader(2, 2, []int32{1, 2}, []int32{2})
+				b.put(producing(8, 0))
+			} else {
+				b.r.BecomeFollower(2, 3)
+				w := record.NewBuilder(record.CodecNone)
+				w.Reset(end, 2)
+				w.SetProducer(8, 0, 0)
+				w.Append(1, nil, []byte("v"), nil)
+				if err := b.r.Follow(t.Context(), 2, partition.FetchAnswer{HighWatermark: end + 1}, w.Build(nil)); err != nil {
+					t.Fatal(err)
+				}
+				b.log.cycle()
+			}
+			if !tc.diskFull {
+				b = openBench(t, b.log.crash(), func(o *Options) { o.Node = 2 })
+			}
+			b.r.BecomeLeader(3, 3, []int32{1, 2}, []int32{2})
+			if p := b.put(producing(8, 0)); !p.Duplicate || p.Offset != end {
+				t.Errorf("the retry of the record at %d: %+v", end, p)
+			}
+			if p := b.put(keyed(9)); p.Duplicate {
+				t.Errorf("a lost record is a duplicate: %+v", p)
+			}
+		})
+	}
+}
+
 func TestFillHoles(t *testing.T) {
 	one := func(base int64, n int) []byte {
 		b := record.NewBuilder(record.CodecNone)

@@ -14,6 +14,7 @@ var errDeposed = errors.New("the leader changed")
 // Apply applies the partition's leader and replica sets, unless l is older than the current metadata. It copies
 // the slices in l. While the log is being truncated or reset, it retains l instead and applies it afterward.
 func (r *Replica) Apply(l partition.Leadership) {
+	r.dropStateBeforeLeading(&l)
 	r.mu.Lock()
 	if r.repairing {
 		if r.deferred == nil || !l.OlderThan(r.deferred) {
