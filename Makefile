@@ -185,7 +185,8 @@ test-full: ## run the unit and property tests of "make test" with all seeds and 
 	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(TESTED)
 
 race-full: ## run all of "make test" and "make test-long" under the race detector
-	@CHRONIK_TEST_LONG=1 $(RACE) -timeout 2h $(TESTED) $(LONG_ONLY)
+	@CHRONIK_TEST_LONG=1 $(RACE) -timeout 2h $(TESTED) $(filter-out $(MODEL),$(LONG_ONLY))
+	@CHRONIK_TEST_LONG=1 $(RACE) $(MODEL)
 
 compat-full: ## run "make compat" including the slow tests
 	$(MAKE) compat COMPAT=full
