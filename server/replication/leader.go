@@ -681,6 +681,9 @@ func (s *session) markSent(pl *sessionPartition, req request, d *Data, a *partit
 	if d.Code == CodeOK {
 		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart
 	}
+	if d.Code == CodeBelowStart { // a trim has overtaken the request, and the follower loses the snapshot with its log
+		pl.stateSent, pl.stateInstalled = 0, false
+	}
 	switch {
 	case pl.request != req:
 	case d.Open:

@@ -329,6 +329,29 @@ func TestStateIsConfirmedByTheNextRequest(t *testing.T) {
 	}
 }
 
+// A follower that empties its log loses the snapshot, also if the trim comes after its request was accepted.
+func TestStateIsSentAgainAfterATrimOvertakesARequest(t *testing.T) {
+	leader := newTape(1)
+	leader.leads, leader.owed, leader.saved = true, 3, "state"
+	leader.append(0, "abcd")
+	s := newSession(&sink{}, 2, tapes{partitionID(0): leader})
+	defer s.close()
+	for i, step := range []struct {
+		offset, trim int64
+		want         Code
+	}{{0, 0, CodeState}, {0, 2, CodeBelowStart}, {2, 0, CodeState}, {2, 0, CodeOK}} {
+		if err := s.handlePosition(1, &Position{ID: partitionID(0), Offset: step.offset, LastEpoch: -1, Wants: true}); err != nil {
+			t.Fatal(err)
+		}
+		leader.start, leader.records, leader.epochs = leader.start+step.trim, leader.records[step.trim:], leader.epochs[step.trim:]
+		msg, _ := s.appendResponse(nil, s.parts[partitionID(0)], maxPartitionBytes, true)
+		var d Data
+		if _, err := DecodeData(msg, &d); err != nil || d.Code != step.want {
+			t.Fatalf("response %d has the code %v, want %v: %v", i, d.Code, step.want, err)
+		}
+	}
+}
+
 // The leader takes the next request as proof that the snapshot is installed, so a follower that lacks it must send none.
 func TestFollowerWithoutTheStateSendsNoRequest(t *testing.T) {
 	for _, dropped := range []bool{false, true} {

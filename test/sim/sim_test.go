@@ -95,8 +95,10 @@ func TestSavedSeeds(t *testing.T) {
 		if err != nil || reason == "" {
 			t.Fatalf("testdata/seeds.txt: %q is not SEED WHAT IT FOUND", sc.Text())
 		}
-		if err := attempt(Options{Seed: seed}); err != nil {
-			t.Errorf("%v (%s)", err, reason)
+		for _, transactors := range []int{0, 3} {
+			if err := attempt(Options{Seed: seed, Transactors: transactors}); err != nil {
+				t.Errorf("with %d transactors: %v (%s)", transactors, err, reason)
+			}
 		}
 	}
 }
