@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -88,10 +86,13 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 	if m, err := r.confirm(ctx); err != nil || m.Promoted {
 		return err
 	}
-	since := overwriting(topics)
+	since := make(map[string]int64, len(topics))
+	for _, name := range topics {
+		since[name] = m.Topics[name].Since.UnixMilli()
+	}
 	return forEach(len(deleted), func(i int) error {
 		switch err := r.o.DeleteGroup(ctx, deleted[i]); {
-		case errors.Is(err, group.ErrNotEmpty): // its members here must not keep the offsets alive
+		case errors.Is(err, group.ErrNotEmpty): // members keep the offsets only if they have committed since the copy began
 			return r.replaceOffsets(ctx, since, coordinator.MirroredGroup{Group: deleted[i], Complete: true})
 		case errors.Is(err, group.ErrUnknownGroup):
 			return nil
@@ -99,15 +100,6 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 			return err
 		}
 	})
-}
-
-// overwriting returns the argument with which Groups.Mirror replaces all local commits on some topics.
-func overwriting(topics []string) map[string]int64 {
-	since := make(map[string]int64, len(topics))
-	for _, name := range topics {
-		since[name] = math.MaxInt64
-	}
-	return since
 }
 
 func (r *runner) replaceOffsets(ctx context.Context, since map[string]int64, g coordinator.MirroredGroup) error {
@@ -119,8 +111,8 @@ func (r *runner) replaceOffsets(ctx context.Context, since map[string]int64, g c
 }
 
 // rewindGroups limits the local offsets to the records that stay, and marks them as copies. It deletes the start markers,
-// because a log may begin earlier when it is copied again. With onlyAhead, it leaves the groups alone whose offsets are
-// within those records.
+// because a log may begin earlier when it is copied again. With onlyAhead, it keeps the markers, and leaves the groups
+// alone whose offsets are within those records.
 func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64, onlyAhead bool) error {
 	if err := s.forgetSync(ctx, mirrorspec.SyncGroups); err != nil {
 		return err
@@ -129,19 +121,18 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 	if err != nil {
 		return err
 	}
-	ends := map[string]domain.Takeover{}
+	ends, since := map[string]domain.Takeover{}, map[string]int64{}
 	for id, offsets := range forks {
 		if e := s.replicas.Cache().TopicByID(id); e != nil {
-			ends[e.Topic.Name] = domain.Takeover{Ends: offsets}
+			ends[e.Topic.Name], since[e.Topic.Name] = domain.Takeover{Ends: offsets}, math.MaxInt64
 		}
 	}
-	since := overwriting(slices.Collect(maps.Keys(ends)))
 	return forEach(len(groups), func(i int) error {
 		d, err := s.o.Groups.Describe(ctx, groups[i].Group)
 		if err != nil {
 			return err
 		}
-		g, lowered := coordinator.MirroredGroup{Group: groups[i].Group, Complete: true, WithoutStarts: true}, false
+		g, lowered := coordinator.MirroredGroup{Group: groups[i].Group, Complete: !onlyAhead, WithoutStarts: true}, false
 		for _, o := range d.Offsets {
 			if fork, forked := ends[o.Topic]; forked && o.Offset >= 0 {
 				end := fork.End(o.Partition)
