@@ -21,6 +21,8 @@ type Config struct {
 	MinISR int
 	// Compact is set if cleanup.policy includes compact. Every record must then have a key.
 	Compact bool
+	// WasCompacted is set if an earlier cleanup.policy may have removed records.
+	WasCompacted bool
 	// Mirrored is set while only a mirror may append.
 	Mirrored bool
 	// ReadOnly rejects the appends of clients with ErrReadOnly.
@@ -28,6 +30,9 @@ type Config struct {
 	// Layout maps the topic's keys to its partitions.
 	Layout Layout
 }
+
+// EverCompacted reports whether the log may lack batches above its start, so that a replay of it is incomplete.
+func (c Config) EverCompacted() bool { return c.Compact || c.WasCompacted }
 
 // DefaultConfig returns the configuration of a topic without overrides.
 func DefaultConfig() Config {

@@ -199,7 +199,7 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 		}
 		r.opts.Logger.Info("truncating a diverged log", "topic", r.opts.Topic, "partition", r.opts.ID.Partition,
 			"from", end, "to", to, "epoch", epoch)
-		return r.truncate(ctx, to)
+		return r.truncateFollower(ctx, to)
 	})
 }
 
@@ -243,6 +243,7 @@ func (r *Replica) beginRepair() wakeups {
 
 func (r *Replica) finishRepair(cut func(context.Context) error) error {
 	defer r.wg.Done()
+	r.awaitSave()
 	err := cut(r.ctx)
 	var d derived
 	if err == nil {
@@ -388,7 +389,7 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	err := r.st.Leading(epoch)
 	offs := r.localOffsets()
 	start, end := r.localStart(offs.LogStart), r.log.EndOffset()
-	traces, compacted := r.tracedFrom(epoch, from), r.st.Config().Compact
+	traces, compacted := r.tracedFrom(epoch, from), r.st.Config().EverCompacted()
 	r.mu.Unlock()
 	a := partition.FetchAnswer{HighWatermark: offs.HighWatermark, LogStart: offs.LogStart}
 	switch {

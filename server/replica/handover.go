@@ -20,7 +20,7 @@ import (
 func (r *Replica) requiredState(from int64, last int32) int64 {
 	saved := r.snap.saved
 	begins := last < 0 && from > 0 && saved >= from
-	compacted := r.st.Config().Compact && saved > from
+	compacted := r.st.Config().EverCompacted() && saved > from
 	if begins || compacted {
 		return saved
 	}
@@ -67,11 +67,19 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 	}
 	r.opts.Logger.Info("taking the leader's saved state", "topic", r.opts.Topic,
 		"partition", r.opts.ID.Partition, "offset", offset, "log_end", at, "epoch", epoch)
-	// The snapshot covers only committed records, so it stays valid if the leader changes during the save.
-	if err := r.log.SaveState(at, state); err != nil {
-		return r.wrap("take the state of", err)
+	// As a repair, the save cannot be overwritten by one of this replica's own snapshots.
+	var unsaved error
+	err = r.repair(epoch, func(context.Context) error {
+		unsaved = r.log.SaveState(at, state)
+		if unsaved == nil {
+			r.setUnconfirmed(false)
+		}
+		return nil // a failed save has changed nothing, so the replica stays open
+	})
+	if unsaved != nil {
+		return r.wrap("take the state of", unsaved)
 	}
-	return r.repair(epoch, func(context.Context) error { r.setUnconfirmed(false); return nil })
+	return err
 }
 
 // emptyLog empties a log that ends where its leader's starts, so that they cannot be compared. An in-sync replica
@@ -183,6 +191,24 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 		return err
 	}
 	if offset, err := r.stateOffset(state); err != nil || offset <= end {
+		return err
+	}
+	return r.log.Reset(ctx, 0)
+}
+
+// truncateFollower also empties the log if the truncation has removed the last snapshot, as after an unclean
+// election. The batches that remain may not suffice, and only an empty log gets the leader's snapshot.
+func (r *Replica) truncateFollower(ctx context.Context, to int64) error {
+	r.mu.Lock()
+	removes := r.snap.saved > to && !r.st.Mirrored() // the leader of a mirror's cut has lost its snapshot too
+	r.mu.Unlock()
+	if err := r.truncate(ctx, to); err != nil || !removes || r.log.StartOffset() == 0 {
+		return err
+	}
+	done := r.opts.Budget.beginLoad()
+	_, _, ok, err := r.log.LoadState(to)
+	done()
+	if err != nil || ok {
 		return err
 	}
 	return r.log.Reset(ctx, 0)

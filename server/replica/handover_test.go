@@ -2,10 +2,13 @@ package replica
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // handover is a test fixture with a new follower and a leader that has a snapshot of its idempotency keys,
@@ -340,6 +343,87 @@ func TestLostStateIsReplacedBeforeNewRecords(t *testing.T) {
 				t.Errorf("a lost record is a duplicate: %+v", p)
 			}
 		})
+	}
+}
+
+// slowSave delays one SaveState, as the log does while it syncs another file.
+type slowSave struct {
+	*fakeLog
+	armed   atomic.Bool
+	proceed chan struct{}
+}
+
+func (l *slowSave) SaveState(offset int64, state []byte) error {
+	if l.armed.Swap(false) {
+		<-l.proceed
+	}
+	return l.fakeLog.SaveState(offset, state)
+}
+
+func TestOwnSnapshotDoesNotOverwriteTheLeaders(t *testing.T) {
+	h := newHandover(t, compacted(10))
+	log := &slowSave{fakeLog: &fakeLog{}, proceed: make(chan struct{})}
+	r := openBench(t, log.fakeLog, func(o *Options) { o.Node, o.Config, o.Log = 2, h.leader.r.Config(), log }).r
+	r.BecomeFollower(1, 1)
+	h.follower = &member{id: 2, log: log.fakeLog, r: r, epoch: 1}
+	if err := r.Follow(t.Context(), 1, partition.FetchAnswer{HighWatermark: 1}, h.leader.log.batches[0].bytes); err != nil {
+		t.Fatal(err)
+	}
+	log.cycle()
+	h.leader.log.batches = append(h.leader.log.batches[:2:2], h.leader.log.batches[9:]...)
+	log.armed.Store(true)
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = r.SaveSnapshot(t.Context()) })
+	wait.Until(t, "the follower's own save", func() bool { return !log.armed.Load() })
+	var taken atomic.Bool
+	wg.Go(func() { exchange(t, h.leader.r, h.follower); taken.Store(true) })
+	wait.Until(t, "the leader's snapshot", func() bool { _, ok := r.Position(); return !ok || taken.Load() })
+	close(log.proceed)
+	wg.Wait()
+	h.copied()
+	h.start(log.crash())
+	h.copied()
+	h.remembers()
+}
+
+func TestFollowerOfAFormerlyCompactedTopicGetsTheState(t *testing.T) {
+	a, b := openCompacted(t, 1), openCompacted(t, 2)
+	a.lead(1, b)
+	a.keyedAt(0)
+	a.put("\x00", []byte("newer"))
+	a.fill("x")
+	a.compact(3)
+	cfg := a.r.Config()
+	cfg.Compact, cfg.WasCompacted = false, true
+	a.r.SetConfig(cfg)
+	b.r.SetConfig(cfg)
+	b.copyUpTo(a, a.log.EndOffset())
+	b.lead(2)
+	if p := b.keyedAt(0); !p.Duplicate {
+		t.Errorf("a retry was stored again at %d", p.Offset)
+	}
+}
+
+func TestFollowerThatTruncatesItsOnlySnapshotGetsTheLeaders(t *testing.T) {
+	a, b := openCompacted(t, 1), openCompacted(t, 2)
+	cfg := a.r.Config()
+	cfg.Compact = false
+	a.r.SetConfig(cfg)
+	b.r.SetConfig(cfg)
+	a.lead(1, b)
+	for i := range 4 {
+		a.keyedAt(i)
+	}
+	b.copyUpTo(a, 4)
+	a.lead(2)
+	a.keyedAt(4)
+	a.must(a.r.trim(t.Context(), 2)) // saves a snapshot at 5
+	b.lead(3, a)                     // an unclean election
+	b.keyedAt(5)
+	a.fetchFrom(b, 6)
+	a.lead(4)
+	if p := a.keyedAt(0); !p.Duplicate {
+		t.Errorf("a retry was stored again at %d", p.Offset)
 	}
 }
 

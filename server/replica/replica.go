@@ -24,6 +24,7 @@ type Replica struct {
 	wg     sync.WaitGroup // counts the running snapshots and log truncations or resets
 
 	rebuildMu     sync.Mutex   // serializes rebuildWindow; it is locked before mu
+	saveMu        sync.Mutex   // is held while a copy of the state is saved; it is locked before mu
 	recentBytes   atomic.Int64 // the memory of st that opts.Budget counts; it changes under mu
 	producerBytes int64        // the same for its producer states; mu guards it
 

@@ -175,8 +175,28 @@ func (r *Replica) trySnapshot(ctx context.Context) error {
 	return r.saveCopy(ctx, sn)
 }
 
+// saveCopy saves nothing once a repair has begun, because that may save a newer snapshot or change the log.
 func (r *Replica) saveCopy(ctx context.Context, sn stateCopy) error {
-	return r.encodeState(ctx, sn, false, func(state []byte) error { return r.save(sn.Offset(), state) })
+	return r.encodeState(ctx, sn, false, func(state []byte) error {
+		r.saveMu.Lock()
+		defer r.saveMu.Unlock()
+		r.mu.Lock()
+		repairing, replaced := r.repairing, r.window != sn.window
+		r.mu.Unlock()
+		switch {
+		case repairing:
+			return fmt.Errorf("%w: %w", partition.ErrNotLeader, errRepair)
+		case replaced:
+			return errWindowChanged
+		}
+		return r.save(sn.Offset(), state)
+	})
+}
+
+// awaitSave waits for a saveCopy that has passed its checks.
+func (r *Replica) awaitSave() {
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
 }
 
 func (r *Replica) save(offset int64, state []byte) error {
@@ -211,7 +231,7 @@ func (r *Replica) finalSnapshot(ctx context.Context) error {
 		defer cancel()
 	}
 	err := r.saveCopy(ctx, sn)
-	if errors.Is(err, errNotRebuilt) || errors.Is(err, errWindowChanged) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, errNotRebuilt) || errors.Is(err, errWindowChanged) || errors.Is(err, errRepair) || errors.Is(err, context.DeadlineExceeded) {
 		return nil // the next Open replays the log instead
 	}
 	return err

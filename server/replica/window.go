@@ -202,7 +202,7 @@ func (r *Replica) rebuildWindow(ownRepair bool) error {
 		return nil // the log may have changed during the replay, so the caller checks the window again
 	}
 	// The log may lack the keys of a snapshot that has become unreadable. For a newer snapshot, see replaceLostState.
-	incomplete := d.saved < saved && (d.saved < r.log.StartOffset() || r.st.Config().Compact)
+	incomplete := d.saved < saved && (d.saved < r.log.StartOffset() || r.st.Config().EverCompacted())
 	if err == nil && (incomplete || d.saved > saved) {
 		err = errNoState
 	}

@@ -102,7 +102,8 @@ func (h *Replicas) partitionConfig(e *TopicEntry, s *meta.Partition) partition.C
 	codec, _ := fixedCodec(v)
 	return partition.Config{
 		MaxMessageBytes: v.MaxMessageBytes, LogAppendTime: v.LogAppendTime, Compression: codec,
-		MinISR: h.MinISR(e, s), Compact: v.Compact, Mirrored: v.Mirror != "", ReadOnly: e.Limits.ReadOnly != nil, Layout: e.Layout(),
+		MinISR: h.MinISR(e, s), Compact: v.Compact, WasCompacted: e.Limits.WasCompacted,
+		Mirrored: v.Mirror != "", ReadOnly: e.Limits.ReadOnly != nil, Layout: e.Layout(),
 	}
 }
 
