@@ -30,6 +30,8 @@ type jobRequest struct {
 type oneJobRequest struct {
 	Offset int64
 	Change JobChange
+	// Redrives is the job's count before a resend. A higher one shows that an earlier attempt of the request was applied.
+	Redrives *int `json:",omitempty"`
 }
 
 type purgeRequest struct{ IncludeDead bool }
@@ -103,7 +105,7 @@ func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobC
 	if err != nil {
 		return Job{}, err
 	}
-	response, err := s.sendJobs(ctx, q, p, jobRequest{One: &oneJobRequest{id.Offset, change}})
+	response, err := s.sendJobChange(ctx, q, p, oneJobRequest{Offset: id.Offset, Change: change})
 	if errors.Is(err, server.ErrOffsetTrimmed) {
 		return Job{}, fmt.Errorf("job %s: %w", id, err)
 	} else if err != nil {
@@ -119,6 +121,18 @@ func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobC
 		}
 	}
 	return job, nil
+}
+
+// sendJobChange makes a resend safe to retry. The job may have ended again by then, and would run a third time.
+func (s *Service) sendJobChange(ctx context.Context, q *Queue, p *placedPartition, r oneJobRequest) (jobResponse, error) {
+	if r.Change == ResendJob {
+		before, err := s.sendJobs(ctx, q, p, jobRequest{One: &oneJobRequest{Offset: r.Offset}})
+		if err != nil {
+			return before, err
+		}
+		r.Redrives = &before.Job.Redrives
+	}
+	return s.sendJobs(ctx, q, p, jobRequest{One: &r})
 }
 
 // Purge cancels the unfinished jobs of a queue, and the dead ones if includeDead is set. It returns their number,
