@@ -295,19 +295,33 @@ func (l *memLock) Close() error {
 	return nil
 }
 
-// HeapBytes is the memory that the contents of the files occupy, so that a test for leaks can exclude it.
+// HeapBytes is the memory that the contents of the files occupy, so that a test for leaks can exclude it. That includes
+// what a crash may bring back, but not a removed file that only a handle keeps.
 func (m *Mem) HeapBytes() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.root.heapBytes()
+	return m.root.heapBytes(map[*memNode]bool{})
 }
 
-func (n *memNode) heapBytes() int64 {
+func (n *memNode) heapBytes(counted map[*memNode]bool) int64 {
+	if n == nil || counted[n] {
+		return 0
+	}
+	counted[n] = true
 	size := int64(cap(n.data) + cap(n.synced))
-	if n.dir != nil {
-		for _, child := range n.dir.entries {
-			size += child.heapBytes()
+	for _, op := range n.writes {
+		size += int64(cap(op.data))
+	}
+	if n.dir == nil {
+		return size
+	}
+	for _, names := range []map[string]*memNode{n.dir.entries, n.dir.synced} {
+		for _, child := range names {
+			size += child.heapBytes(counted)
 		}
+	}
+	for _, c := range n.dir.changes {
+		size += c.node.heapBytes(counted)
 	}
 	return size
 }

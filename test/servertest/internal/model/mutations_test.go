@@ -47,7 +47,7 @@ func mutations() map[string]mutation {
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},
-		"merges-too-little":      {mergeSkipsSource: true, operations: "append,restore-point", violation: "is missing or truncated"},
+		"merges-too-little":      {mergeSkipsSource: true, operations: "append,idempotent,kafka-produce,restore-point", violation: "is missing or truncated"},
 		"verifies-no-objects":    {verifySkipsObjects: true, operations: "append,restore-point", violation: "unreported damage"},
 		"keeps-remote-records":   {broker: server.Mutation{KeepsRemoteRecords: true}, operations: "tiering,trim", violation: "trimmed, but readable"},
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},

@@ -64,7 +64,7 @@ func (r *run) withBucket() servertest.Option {
 	})
 	r.bucket, r.stores = b, append(r.stores, b.Server)
 	return servertest.WithConfig(func(c *config.Config) {
-		c.ObjectStore, c.ObjectStoreObjectBytes = b.URL(""), 64<<10
+		c.ObjectStore, c.ObjectStoreObjectBytes, c.ObjectStoreReadBytes = b.URL(""), 64<<10, 2<<20
 		c.ObjectStoreUploadInterval, c.RestorePointRetention = 500*time.Millisecond, 400*time.Millisecond
 		c.RestorePointVerifyInterval, c.RestorePointVerifyBandwidth = time.Second, 128<<20
 		if r.uses("tiering") {

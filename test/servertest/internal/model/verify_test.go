@@ -162,10 +162,11 @@ type usage struct {
 }
 
 // What a recovered cluster may hold beyond a new one: connections between nodes that are
-// opened on first use, caches, and the records of the run.
+// opened on first use, and caches. The history of the run, and what nodes remember of it, grow with each write.
 const (
 	extraGoroutines = 30
 	extraHeap       = 48 << 20
+	heapPerWrite    = 2 << 10
 )
 
 func (r *run) measureUsage() usage {
@@ -193,11 +194,14 @@ func (r *run) verifyUsage(baseline usage) {
 	if r.standby != nil {
 		clusters = 2
 	}
+	r.history.mu.Lock()
+	maxHeap := baseline.heap + clusters*extraHeap + int64(len(r.history.writes))*heapPerWrite
+	r.history.mu.Unlock()
 	r.await("goroutines and heap are within their bounds", func() error {
 		r.cluster.transport.CloseIdleConnections()
 		r.wait(50 * time.Millisecond)
 		now := r.measureUsage()
-		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+clusters*extraHeap {
+		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > maxHeap {
 			var stacks strings.Builder
 			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
 			return fmt.Errorf("%+v, at the start %+v\n%s", now, baseline, &stacks)
