@@ -47,9 +47,6 @@ func (s Status) UnconfirmedFor() time.Duration {
 // Unconfirmed reports whether UnconfirmedFor exceeds the longest election timeout.
 func (s Status) Unconfirmed() bool { return s.UnconfirmedFor() > 2*electionTicks*TickInterval }
 
-// MayBeReplaced reports whether UnconfirmedFor exceeds the shortest election timeout.
-func (s Status) MayBeReplaced() bool { return s.UnconfirmedFor() > electionTicks*TickInterval }
-
 // confirmations has the time of each voter's last response to this controller. Only the event loop uses it.
 type confirmations map[uint64]time.Time
 

@@ -6,7 +6,7 @@ import "github.com/chroniklog/chronik/server/internal/domain"
 // been replaced does not count, because its permits would add to those of its successor.
 func (q *Queues) Controller() domain.NodeID {
 	status := q.meta.Status()
-	if status.MayBeReplaced() {
+	if status.Unconfirmed() {
 		return 0
 	}
 	return status.Leader

@@ -15,6 +15,8 @@ const (
 	limitedSeconds = 10
 	// limitedElections is how many limiters can start, each with one permit, at the beginning and after each fault.
 	limitedElections = 4
+	// limitedOverlap is what a hung controller may grant in the half second between its successor's election and its own timeout.
+	limitedOverlap = limitedRate / 2
 )
 
 // rateModel counts the deliveries that workers have seen. The limit is an upper bound on real
@@ -52,7 +54,13 @@ func (r *run) receiveLimited(node int32) (int, error) {
 	var page struct{ Records []delivery }
 	err := r.cluster.send(r.ctx, node, "POST "+limitedPath+"/receive", `{"limit":8,"wait_ms":200}`, jsonType).decode(&page)
 	total, elapsed := r.rate.deliveries.Add(int64(len(page.Records))), time.Since(r.rate.began)
-	if most := int64(elapsed.Seconds()*limitedRate) + limitedElections*int64(1+len(r.plan.schedule)); total > most {
+	most := int64(elapsed.Seconds()*limitedRate) + limitedElections*int64(1+len(r.plan.schedule))
+	for _, fault := range r.plan.schedule {
+		if fault == "controller" {
+			most += limitedOverlap
+		}
+	}
+	if total > most {
 		r.violate("rate limit exceeded: %d deliveries in %v, want at most %d", total, elapsed, most)
 	}
 	return len(page.Records), err
