@@ -43,6 +43,8 @@ type partHistory struct {
 	// compacted records in favor of later ones that were lost, and transactions
 	// may have lost their markers.
 	doubtful int64
+	// copied is the end of the records that had enough synced copies before a stale disk destroyed one.
+	copied int64
 }
 
 func newHistory(partitions int) *history {
@@ -136,7 +138,7 @@ func (w *world) acked(from int32, p int32, epoch int32, offset int64, value stri
 	}
 	if _, ok := h.values[value]; !ok {
 		w.report.Acked++
-		if n := w.copies(p, offset); n < w.profile.minISR && !h.ackedAfter(offset) {
+		if n := w.copies(p, offset); n < w.profile.minISR && offset >= h.copied && !h.ackedAfter(offset) {
 			w.fail("%q was acknowledged at %d of partition %d with %d synced copies", value, offset, p, n)
 		}
 	}
@@ -152,6 +154,18 @@ func (h *partHistory) ackedAfter(offset int64) bool {
 		}
 	}
 	return false
+}
+
+// noteCopies precedes the loss of a disk, after which the retry of a committed record is still acknowledged.
+func (w *world) noteCopies() {
+	for p := range int32(w.o.Partitions) {
+		h := &w.hist.parts[p]
+		for _, n := range w.nodes {
+			if end := n.syncedTo(p); end > h.copied && w.copies(p, end-1) >= w.profile.minISR {
+				h.copied = end
+			}
+		}
+	}
 }
 
 // copies is on how many nodes a record is synced to disk.

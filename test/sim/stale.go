@@ -32,6 +32,7 @@ func (n *node) restoreOldDisks() {
 	if n.oldMem != nil && n.outOfSync() {
 		n.w.note("stale disk", n.id)
 		n.w.report.StaleDisks++
+		n.w.noteCopies()
 		n.mem, n.oldMem, n.synced, n.durable = n.oldMem, nil, nil, nil
 		n.mem.SetCapacity(0)
 	}
