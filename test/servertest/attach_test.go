@@ -130,6 +130,35 @@ func TestAttachDownloadsNoTieredRecords(t *testing.T) {
 	createPoint(t, third)
 }
 
+// The controller notices the new directory only after a moment, and its work in the previous one fails until then.
+func TestAttachEndsTheProblemsOfThePreviousDirectory(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	old, first := backedUpTiered(t, withLastingPoints(s)...)
+	old.Kill()
+	n := Start(t, withLastingPoints(s)...)
+	own := n.Broker.Cluster().ClusterID + "/points/"
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, own) {
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "the previous directory is full")
+			return
+		}
+		store.ServeHTTP(w, r)
+	})
+	call(t, n, "POST /v1/storage/points", "").want(t, http.StatusGatewayTimeout)
+	if status := storageStatus(t, n); !strings.Contains(status.Error, "the previous directory is full") {
+		t.Fatalf("before the restore: %+v", status)
+	}
+
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	if status := storageStatus(t, n); !status.OK {
+		t.Errorf("after the restore: %+v", status)
+	}
+	if p := createPoint(t, n); p.Number != first.Number+1 {
+		t.Errorf("point %d follows point %d", p.Number, first.Number)
+	}
+}
+
 // The old cluster commits a transaction after the point, and its objects have the same batches as the new cluster's.
 func TestAttachAbortsOpenTransactions(t *testing.T) {
 	parallel(t)

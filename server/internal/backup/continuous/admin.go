@@ -45,7 +45,7 @@ func (s *Service) report() (r report) {
 	if err := cmp.Or(s.checkStore(), s.root.Stalled(), uploads.Err, s.probeErr, s.reader.Failure()); err != nil {
 		r.Error = err.Error()
 	}
-	c := s.scheduler
+	c := s.currentScheduler()
 	if c == nil {
 		return r
 	}

@@ -54,7 +54,7 @@ func (c *scheduler) bindIfNeeded(ctx context.Context) {
 		return
 	}
 	err := c.prepare(ctx, "")
-	if err != nil && ctx.Err() == nil {
+	if err != nil && !c.ended(ctx) {
 		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
 		c.bindDue = time.Now().Add(c.backoff)
 		c.o.Logger.Warn("the object store cannot be initialized", "error", err)

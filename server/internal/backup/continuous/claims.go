@@ -317,7 +317,7 @@ func (c *scheduler) watchClaim(ctx context.Context) {
 		if (time.Now().After(due) || requested && backoff == 0) && c.safeguarded() && c.bound() {
 			err := c.checkClaim(ctx, requested || *claimedAt != c.tieredVersion())
 			interval := c.policy().checkInterval()
-			if err != nil && backoff == 0 && ctx.Err() == nil {
+			if err != nil && backoff == 0 && !c.ended(ctx) {
 				c.o.Logger.Warn("the cluster cannot use its object store", "error", err)
 			}
 			backoff = min(max(2*backoff, minBackoff), interval)

@@ -103,7 +103,7 @@ func (m *metrics) register(s *Service) {
 	gauge("chronik_object_store_taken", "1 if this node has found that another cluster, or another copy of this one, has taken over the backup.", s.taken)
 	gauge("chronik_object_store_cleanup_failed", "1 on the controller if the last cleanup failed, or found a missing object.", func() (failed float64) {
 		s.locked(func() {
-			if s.scheduler != nil && (s.scheduler.sweepErr != nil || s.scheduler.bindErr != nil) {
+			if c := s.currentScheduler(); c != nil && (c.sweepErr != nil || c.bindErr != nil) {
 				failed = 1
 			}
 		})
@@ -114,8 +114,9 @@ func (m *metrics) register(s *Service) {
 func (s *Service) taken() float64 {
 	err := s.uploader.Status().Err
 	s.locked(func() {
-		if err = errors.Join(err, s.probeErr); s.scheduler != nil {
-			err = errors.Join(err, s.scheduler.pointErr, s.scheduler.sweepErr, s.scheduler.bindErr, s.scheduler.claimErr)
+		err = errors.Join(err, s.probeErr)
+		if c := s.currentScheduler(); c != nil {
+			err = errors.Join(err, c.pointErr, c.sweepErr, c.bindErr, c.claimErr)
 		}
 	})
 	if errors.Is(err, storestatus.ErrTaken) {

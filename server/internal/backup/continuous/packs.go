@@ -195,7 +195,7 @@ func (c *scheduler) runPackMerge(ctx context.Context) {
 	if c.newPacks < packsPerMerge || c.sweep != nil || !c.mayDelete() || c.meta.RestoreInProgress() {
 		return
 	}
-	if err := c.mergePacks(ctx); err != nil && ctx.Err() == nil { // the next sweep reports it in the status
+	if err := c.mergePacks(ctx); err != nil && !c.ended(ctx) { // the next sweep reports it in the status
 		c.o.Logger.Warn("cleanup of the object store found a problem", "error", err)
 	}
 }

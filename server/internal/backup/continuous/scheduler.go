@@ -82,6 +82,20 @@ type pointRequest struct {
 
 func (c *scheduler) sameDirectory() bool { return c.state().directory(c.o.ClusterID) == c.store.Name() }
 
+// current never becomes true again. The scheduler's context is canceled only some time after it has become false.
+func (c *scheduler) current() bool { return c.meta.Controls(c.term) && c.sameDirectory() }
+
+// ended reports whether a failure may only be the result of the scheduler's end.
+func (c *scheduler) ended(ctx context.Context) bool { return ctx.Err() != nil || !c.current() }
+
+// currentScheduler omits a scheduler that is about to end, because its failures are not the cluster's. It needs s.mu.
+func (s *Service) currentScheduler() *scheduler {
+	if s.scheduler == nil || !s.scheduler.current() {
+		return nil
+	}
+	return s.scheduler
+}
+
 // control runs the controller's goroutines until the term ends or the cluster takes over another directory.
 func (s *Service) control(ctx context.Context, term uint64) error {
 	c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1), confirmations: make(chan confirmation), writer: rand.Text()}
@@ -112,11 +126,11 @@ func (c *scheduler) invalidateListing(dir string) { c.listings[dir] = rand.Text(
 func (c *scheduler) run(ctx context.Context) {
 	c.invalidateListings()
 	c.locked(func() {
-		c.scheduler = c
-		close(c.scheduling)
+		close(c.nextScheduler)
+		c.scheduler, c.nextScheduler = c, make(chan struct{})
 	})
 	defer c.locked(func() {
-		c.scheduler, c.scheduling = nil, make(chan struct{})
+		c.scheduler = nil
 		c.requested.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
 	})
 	tick := time.NewTicker(pollInterval)
@@ -176,7 +190,7 @@ func (s *Service) withScheduler(ctx context.Context, f func(*scheduler)) error {
 	defer stop()
 	for {
 		s.mu.Lock()
-		c, scheduling := s.scheduler, s.scheduling
+		c, next := s.currentScheduler(), s.nextScheduler
 		if c != nil {
 			f(c)
 		}
@@ -184,7 +198,7 @@ func (s *Service) withScheduler(ctx context.Context, f func(*scheduler)) error {
 		if c != nil {
 			return nil
 		}
-		if !wake.Wait(ctx, scheduling) { // a new controller first catches up
+		if !wake.Wait(ctx, next) { // a new controller first catches up
 			return fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
 		}
 	}
@@ -221,7 +235,7 @@ func (c *scheduler) runPoint(ctx context.Context) {
 		c.pointDue, c.backoff = began.Add(c.policy().PointInterval), 0
 		c.locked(func() { c.progress, c.pointErr = nil, nil })
 		request.finish(c.verified().describe(c.state().Newest), nil)
-	case ctx.Err() != nil || errors.Is(err, errDeposed):
+	case c.ended(ctx):
 		request.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
 	default:
 		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
@@ -284,7 +298,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 		c.verifier.Hurry()
 	}
 	err = cmp.Or(c.meta.ReleaseRetired(ctx, source.uploadedKeys), source.deletedErr)
-	if err != nil && ctx.Err() == nil {
+	if err != nil && !c.ended(ctx) {
 		c.o.Logger.Warn("a deleted topic waits for the next restore point", "error", err)
 	}
 	c.locked(func() { c.retiredErr = err })

@@ -113,12 +113,12 @@ type Service struct {
 	// closeReader is nil until Start.
 	closeReader func()
 
-	mu         sync.Mutex
-	scheduler  *scheduler          // nil unless this node is the controller
-	scheduling chan struct{}       // closed while there is a scheduler
-	uploads    map[plog.ID]*upload // that a controller has requested
-	probeErr   error
-	ownedSince time.Time // when this node first saw a new claim of its cluster in the store
+	mu            sync.Mutex
+	scheduler     *scheduler          // nil unless this node is the controller; see currentScheduler
+	nextScheduler chan struct{}       // closed and replaced when a scheduler starts
+	uploads       map[plog.ID]*upload // that a controller has requested
+	probeErr      error
+	ownedSince    time.Time // when this node first saw a new claim of its cluster in the store
 
 	stopping        map[server.NodeID]stoppingNode
 	offloads        map[*plog.Log]*offload
@@ -127,7 +127,7 @@ type Service struct {
 
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
 func New(o Options) *Service {
-	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), scheduling: make(chan struct{}), uploads: map[plog.ID]*upload{}}
+	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), nextScheduler: make(chan struct{}), uploads: map[plog.ID]*upload{}}
 	restores := topicrestore.Options{
 		Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now,
 		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,

@@ -62,7 +62,7 @@ var errDeposed = errors.New("another node has become the controller")
 // confirm returns nil if the scheduler was still current when it was called.
 func (c *scheduler) confirm(ctx context.Context) error {
 	err := c.meta.AwaitCommitted(ctx)
-	if err == nil && (!c.meta.Controls(c.term) || !c.sameDirectory()) {
+	if err == nil && !c.current() {
 		err = errDeposed
 	}
 	return err

@@ -111,7 +111,7 @@ func (c *scheduler) runSweep(ctx context.Context) {
 		if errors.Is(err, errDisputed) { // the status reports that for as long as it lasts
 			err = nil
 		}
-		if errors.Is(err, errYield) || ctx.Err() != nil {
+		if errors.Is(err, errYield) || c.ended(ctx) {
 			return
 		}
 		c.sweep = nil
