@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestCreateTopicRefuses(t *testing.T) {
@@ -297,6 +298,11 @@ func TestCompactionIsRemembered(t *testing.T) {
 		"there-and-back": {[]string{"delete", "compact", "delete"}, true},
 	} {
 		topic := mustCreate(t, b, TopicSpec{Name: name, Configs: map[string]string{"cleanup.policy": tt.policies[0]}})
+		e := b.cache.TopicByID(topic.ID)
+		replica, err := b.replicas.Open(e, e.Partitions[0])
+		if err != nil {
+			t.Fatal(err)
+		}
 		for _, policy := range tt.policies[1:] {
 			if _, err := b.AlterConfigs(ctx, name, map[string]*string{"cleanup.policy": &policy}); err != nil {
 				t.Fatal(err)
@@ -305,6 +311,10 @@ func TestCompactionIsRemembered(t *testing.T) {
 		if l := b.TopicLimits(topic); l.Compacted || l.EverCompacted() != tt.want {
 			t.Errorf("%s: the limits are %+v", name, l)
 		}
+		wait.UntilState(t, name+": the replica's config", func() (bool, any) {
+			c := replica.Config()
+			return !c.Compact && c.EverCompacted() == tt.want, c
+		})
 		if err := b.DeleteTopic(ctx, name); err != nil || b.topicMeta.WasCompacted(topic.ID) {
 			t.Errorf("%s: the mark outlives the topic, or the deletion failed: %v", name, err)
 		}
