@@ -196,6 +196,7 @@ func newServer(d Deps) *Server {
 	if d.Takeovers == nil {
 		d.Takeovers = func() server.Takeovers { return server.Takeovers{} }
 	}
+	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
 	return &Server{
 		readOnly: d.ReadOnly, takeovers: d.Takeovers,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
@@ -204,7 +205,7 @@ func newServer(d Deps) *Server {
 		reads: &read.Engine{
 			Broker: read.Extend(d.Broker), Now: now, Tracer: d.Tracer, RestBytes: int(limits.MaxInFlightBytes / 4),
 			Scans:  read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
-			Merges: read.MergePool{Bytes: int(max(limits.MaxInFlightBytes, read.MinMergePoolBytes))},
+			Merges: read.MergePool{Bytes: int(max(limits.MaxInFlightBytes, read.MinMergePoolBytes))}, Mirrors: copies,
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,

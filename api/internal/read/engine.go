@@ -79,12 +79,19 @@ type Engine struct {
 	RestBytes int
 	// SchemaSync is shared by the decoders of all reads.
 	SchemaSync schema.SyncBackoff
+	Mirrors    Mirrors // nil: every log begins at offset 0
 
 	alarms   alarms
 	shared   sharedBatches
 	rests    restCache
 	lookups  lookupCache
 	preloads atomic.Int32
+}
+
+// Mirrors tells where the logs of mirrored topics begin.
+type Mirrors interface {
+	// CopyStart returns the first offset that a mirror has copied to a partition, or 0.
+	CopyStart(topic server.Topic, partition int32) int64
 }
 
 // Draining reports whether the node is shutting down.

@@ -49,10 +49,11 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 			ps.next = wanted
 			return nil, err
 		}
-		gap := ps.next > wanted && (!ps.autoReset || ps.reportGap)
+		from := r.gapStart(ps, wanted)
+		gap := ps.next > from && (!ps.autoReset || ps.reportGap)
 		ps.offsets, ps.autoReset = res.Offsets, false
 		if gap {
-			r.addGap(ps, wanted)
+			r.addGap(ps, from)
 		}
 		if len(res.Batches) == 0 && r.mayLag(ps) {
 			if try >= tries {
@@ -68,6 +69,15 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 		r.refreshSchemas(ps, res.Batches)
 		return res.Batches, nil
 	}
+}
+
+// gapStart returns the first offset that counts as missed if a fetch has moved on from wanted. A mirror's log is
+// empty at offset 0 until its copy begins, and a group that starts there misses nothing below the copy.
+func (r *Reader) gapStart(ps *partitionState, wanted int64) int64 {
+	if wanted == 0 && ps.next > 0 && r.group != nil && r.engine.Mirrors != nil {
+		return r.engine.Mirrors.CopyStart(ps.topic, ps.partition)
+	}
+	return wanted
 }
 
 func (r *Reader) request(ps *partitionState, offset int64, maxBytes int) server.ReadRequest {

@@ -180,6 +180,17 @@ func (s *Service) localTopic(t catalog.Topic) *hosted.TopicEntry {
 	return s.replicas.Cache().TopicByID(server.TopicID(t.LocalID))
 }
 
+// CopyStart returns the source's log start at which the copy of a partition began, or 0 if there is no such copy.
+func (s *Service) CopyStart(topic server.Topic, partition int32) int64 {
+	for _, m := range s.catalog.Load().Mirrors {
+		if t := m.Topics[topic.Name]; t.Linked() && server.TopicID(t.LocalID) == topic.ID {
+			progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: partition})
+			return progress.Start
+		}
+	}
+	return 0
+}
+
 func (s *Service) now() time.Time { return s.o.Now().UTC().Truncate(time.Millisecond) }
 
 // find returns a mirror, or an ErrUnknown.
