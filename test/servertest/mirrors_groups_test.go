@@ -86,3 +86,53 @@ func TestGroupMissesNothingBeforeTheStartOfAMirror(t *testing.T) {
 		})
 	}
 }
+
+// An operator may fail over because of the time of the last copy.
+func TestAddedGroupsHaveNoLastCopy(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createSourceTopic(t, source, "t", 1, nil)
+	produceValues(t, source, "t", "a", "b")
+	commitOffset(t, source, "app-1", "t", 1)
+	commitOffset(t, source, "billing", "t", 2)
+	settings := mirrorSettings([]*Node{source}, "t")
+	replace := func(groups ...string) client.Mirror {
+		t.Helper()
+		settings.Groups = groups
+		m, err := checked(t, target).PutMirror(t.Context(), "m", settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	isCopied := func(m client.Mirror) bool { return !groupSync(m).SyncedAt.IsZero() }
+	wantNoCopy := func(when string, m client.Mirror) {
+		t.Helper()
+		if isCopied(m) {
+			t.Errorf("%s, the status has a copy of the groups: %+v", when, groupSync(m))
+		}
+		wantListed(t, dryRunPromotion(t, target, true).Warnings, "it is unknown when group offsets were last copied")
+	}
+	replace("app*")
+	awaitMirror(t, target, "a copy of the groups", isCopied)
+	source.Kill()
+	wait.Until(t, "the time is stored", func() bool { return strings.Contains(storedMirrors(target), `"last_sync":{"groups":`) })
+	source.Restart()
+	pauseMirror(t, target)
+
+	for _, groups := range [][]string{{"app*"}, {"app-*", "app2"}} {
+		if m := replace(groups...); !isCopied(m) {
+			t.Errorf("%q adds no group, but the status has no copy: %+v", groups, groupSync(m))
+		}
+	}
+	wantNoCopy("after the change", replace("app*", "billing"))
+	target.Restart()
+	wantNoCopy("after a restart", awaitMirror(t, target, "the status", func(client.Mirror) bool { return true }))
+
+	resumeMirror(t, target, false)
+	awaitMirror(t, target, "the next copy", isCopied)
+	pauseMirror(t, target) // so that the next request does not read the source
+	if at := committedOffset(t, target, "billing", "t"); at != 2 {
+		t.Errorf("the added group is at offset %d, want 2", at)
+	}
+}

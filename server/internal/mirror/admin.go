@@ -91,6 +91,9 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 		if settings.Standby {
 			s.beginStandby(m, created, clusterID, settings.Adopt)
 		}
+		if !mirrorspec.Covers(m.Settings.Groups, settings.Groups) {
+			m.LastSync.Groups = time.Time{}
+		}
 		m.Settings, m.SourceClusterID = settings, clusterID
 		m.WideACLs = m.WideACLs || settings.ACLs && s.meta.Allows(format.PartialPromotions)
 		m.Revision++

@@ -30,7 +30,8 @@ type runner struct {
 	name     string
 	id       uuid.UUID
 	revision int64
-	term     uint64 // of the controller
+	groups   []string // the patterns of that revision
+	term     uint64   // of the controller
 	state    *syncState
 	stop     func()
 
@@ -92,7 +93,7 @@ func (s *Service) keepSyncStates(c *catalog.Catalog, controls bool) {
 
 func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint64) *runner {
 	s.mu.Lock()
-	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, term: term, state: s.syncs[m.ID]}
+	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, groups: m.Settings.Groups, term: term, state: s.syncs[m.ID]}
 	s.mu.Unlock()
 	if m.Settings.Standby {
 		ctx, r.standby = readonly.Exempt(ctx), r.newStandby(m)

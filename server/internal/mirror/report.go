@@ -18,7 +18,7 @@ const retainedRecords = "records that the source has deleted are still readable 
 // assess fills in what a promotion may lose, and returns the positions of its partitions.
 func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []string, o *observation) (positions []mirrorspec.PromotedPartition) {
 	var warnings, validated []string
-	sync := cmp.Or(o.reports.sync, new(newSyncState(m).report()))
+	sync := cmp.Or(o.reports.sync, new(newSyncState(m).report(m)))
 	if m.Settings.Schemas != "" {
 		p.SchemasSyncedAt = sync.last().Schemas
 	}
@@ -73,7 +73,7 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 
 // warningsAbout returns the warnings of the nodes and of the synchronizations.
 func (all *reports) warningsAbout(m *catalog.Mirror) (warnings []string) {
-	sync := cmp.Or(all.sync, new(newSyncState(m).report()))
+	sync := cmp.Or(all.sync, new(newSyncState(m).report(m)))
 	for _, kind := range kindsOf(&m.Settings) {
 		warnings = append(warnings, sync.Warnings[kind]...)
 	}

@@ -43,7 +43,7 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 	all := s.gather(ctx, c, m)
 	status := mirrorspec.Status{
 		Name: m.Name, State: m.State(), Settings: m.Settings.Redacted(), CreatedAt: m.CreatedAt, SourceClusterID: m.SourceClusterID,
-		Sync: cmp.Or(all.sync, new(newSyncState(m).report())).of(m), Promotion: promotionOf(m), SetAside: m.Standby.SetAside,
+		Sync: cmp.Or(all.sync, new(newSyncState(m).report(m))).of(m), Promotion: promotionOf(m), SetAside: m.Standby.SetAside,
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
 		if t := m.Topics[name]; t.Linked() && !t.Promoted && s.localTopic(t) == nil {

@@ -47,6 +47,7 @@ type syncState struct {
 
 	mu       sync.Mutex
 	kinds    map[string]mirrorspec.SyncStatus
+	groups   []string // the patterns of the last successful copy of the groups
 	clamped  []string
 	outdated map[string]string   // see offsetsync.Result
 	warnings map[string][]string // by kind; replaced, not modified
@@ -54,7 +55,7 @@ type syncState struct {
 }
 
 func newSyncState(m *catalog.Mirror) *syncState {
-	return &syncState{clamped: m.LastSync.Clamped, warnings: m.LastSync.Warnings, kinds: map[string]mirrorspec.SyncStatus{
+	return &syncState{groups: m.Settings.Groups, clamped: m.LastSync.Clamped, warnings: m.LastSync.Warnings, kinds: map[string]mirrorspec.SyncStatus{
 		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
 		mirrorspec.SyncACLs:     {SyncedAt: m.LastSync.ACLs},
 		mirrorspec.SyncMetadata: {SyncedAt: m.LastSync.Metadata}, mirrorspec.SyncState: {SyncedAt: m.LastSync.State},
@@ -71,18 +72,28 @@ type syncReport struct {
 	Revision int64                            `json:"revision"`
 }
 
-func (s *syncState) report() syncReport {
+// report omits the time of the last copy of the groups if m selects groups that it did not include.
+func (s *syncState) report(m *catalog.Mirror) syncReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Outdated: s.outdated, Warnings: s.warnings, Revision: s.revision}
+	kinds := maps.Clone(s.kinds)
+	if !mirrorspec.Covers(s.groups, m.Settings.Groups) {
+		status := kinds[mirrorspec.SyncGroups]
+		status.SyncedAt = time.Time{}
+		kinds[mirrorspec.SyncGroups] = status
+	}
+	return syncReport{Since: s.since, Kinds: kinds, Clamped: s.clamped, Outdated: s.outdated, Warnings: s.warnings, Revision: s.revision}
 }
 
 // reportSync returns nil unless this node is the controller.
 func (s *Service) reportSync(mirror uuid.UUID) *syncReport {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if state := s.syncs[mirror]; state != nil {
-		return new(state.report())
+	state := s.syncs[mirror]
+	s.mu.Unlock()
+	for _, m := range s.catalog.Load().Mirrors {
+		if m.ID == mirror && state != nil {
+			return new(state.report(m))
+		}
 	}
 	return nil
 }
@@ -216,6 +227,9 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 		status.Error = fmt.Sprintf("%.600v", err)
 	} else if !result.idle && !result.partial {
 		status.SyncedAt = cmp.Or(result.at, began)
+		if kind == mirrorspec.SyncGroups {
+			r.state.groups = r.groups
+		}
 	}
 	warnedBefore := r.state.warnings
 	if err == nil && !result.idle || result.count > 0 {
@@ -240,7 +254,7 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 }
 
 func (r *runner) storeLastSync(m *catalog.Mirror) error {
-	m.LastSync = new(r.state.report()).last()
+	m.LastSync = new(r.state.report(m)).last()
 	return nil
 }
 
@@ -272,8 +286,9 @@ func (r *runner) followed(m *catalog.Mirror) (topics []string) {
 
 // hasListedTopics reports whether the source's list of topics has been copied. Until then, the mirror may lack any topic.
 func (r *runner) hasListedTopics() bool {
-	kinds := r.state.report().Kinds
-	return !cmp.Or(kinds[mirrorspec.SyncTopics].SyncedAt, kinds[mirrorspec.SyncMetadata].SyncedAt).IsZero()
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return !cmp.Or(r.state.kinds[mirrorspec.SyncTopics].SyncedAt, r.state.kinds[mirrorspec.SyncMetadata].SyncedAt).IsZero()
 }
 
 // syncGroups copies committed offsets. final lists the topics of a promotion, for which nothing may be left out.

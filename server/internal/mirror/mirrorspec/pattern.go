@@ -10,6 +10,11 @@ func Match(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return matchOne(pattern, name) })
 }
 
+// Covers reports whether patterns match every name that others match. Only a * can match the * of another pattern.
+func Covers(patterns, others []string) bool {
+	return !slices.ContainsFunc(others, func(other string) bool { return !Match(patterns, other) })
+}
+
 func matchOne(pattern, name string) bool {
 	prefix, pattern, wildcard := strings.Cut(pattern, "*")
 	name, ok := strings.CutPrefix(name, prefix)

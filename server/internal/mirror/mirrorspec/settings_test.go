@@ -22,6 +22,20 @@ func TestMatch(t *testing.T) {
 	}
 }
 
+func TestCovers(t *testing.T) {
+	for _, c := range []struct {
+		patterns, others string
+		want             bool
+	}{
+		{"*", "a b*", true}, {"a* b", "b a-*-log", true}, {"a", "", true},
+		{"", "a", false}, {"a", "a*", false}, {"a*", "a b", false}, {"a*b", "a*", false}, {"a*", "*", false},
+	} {
+		if Covers(strings.Fields(c.patterns), strings.Fields(c.others)) != c.want {
+			t.Errorf("%q covers %q: %v", c.patterns, c.others, !c.want)
+		}
+	}
+}
+
 func settings(t *testing.T, fields string) (s Settings) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(`{"source":["k:9092"],"topics":["t"],`+fields+`}`), &s); err != nil {
