@@ -6440,7 +6440,7 @@ components:
       type: array
       description: >-
         Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range.
-        A range counts offsets, not records: a single one can be a transaction marker.
+        A range counts offsets, not records: it may have held only aborted records or transaction markers.
       items:
         type: object
         required: [partition, offset, log_start_offset]

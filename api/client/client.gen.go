@@ -2086,7 +2086,7 @@ type GroupPage struct {
 	// Member The member ID. Send it with the next poll.
 	Member string `json:"member"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: a single one can be a transaction marker.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// MissedAck Present instead of `ack` if there is `missed` but no record. Send it as the `ack` of the next poll. Otherwise the following polls report the same ranges.
@@ -2716,7 +2716,7 @@ type MirrorVerifySummary struct {
 	Partitions int32 `json:"partitions"`
 }
 
-// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: a single one can be a transaction marker.
+// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
 type Missed = []struct {
 	// LogStartOffset The offset at which the read continued.
 	LogStartOffset int64 `json:"log_start_offset"`
@@ -3768,7 +3768,7 @@ type RecordPage struct {
 	LastStableOffset *Offset `json:"last_stable_offset,omitempty"`
 	LogStartOffset   Offset  `json:"log_start_offset"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: a single one can be a transaction marker.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// More Whether more records were available when the page was created.
@@ -4537,7 +4537,7 @@ type TopicPage struct {
 	// Cursor Pass as `cursor` to continue the read.
 	Cursor string `json:"cursor"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: a single one can be a transaction marker.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// More Whether more records were available when the page was created.

@@ -80,6 +80,8 @@ type Options struct {
 	// SourceOffsets reads these offsets now. Both are optional, but only together.
 	MirroredSince func(group string, topics []string) map[string]int64
 	SourceOffsets func(ctx context.Context, group string, topics []string) (SourceOffsets, error)
+	// CopyStart returns the first offset that a mirror has copied to a partition, or 0. Optional.
+	CopyStart func(topic server.Topic, partition int32) int64
 	// DetachGroup, if set, precedes the deletion of a group's offsets, so that SourceOffsets does not bring them back.
 	DetachGroup func(ctx context.Context, group string) error
 }

@@ -80,6 +80,11 @@ func (s *shard) gapBefore(id string, tp group.TopicPartition, logStart int64) in
 	if !ok || from == UnknownStart || k.Mirrored { // a mirror copies trims and offsets at different times
 		return 0
 	}
+	if from == 0 && logStart > 0 && s.c.o.CopyStart != nil { // the group may be older than the copy
+		if t, err := s.c.o.Topics.Topic(tp.Topic); err == nil {
+			from = s.c.o.CopyStart(t, tp.Partition)
+		}
+	}
 	// A single offset can be a transaction marker, which many clients do not commit past.
 	if gap := logStart - from; gap > 1 {
 		return gap

@@ -35,6 +35,7 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		SourceOffsets: func(ctx context.Context, id string, topics []string) (coordinator.SourceOffsets, error) {
 			return n.mirrors.SourceOffsets(ctx, id, topics)
 		},
+		CopyStart:   func(t server.Topic, p int32) int64 { return n.mirrors.CopyStart(t, p) },
 		DetachGroup: func(ctx context.Context, id string) error { return n.mirrors.DetachGroup(ctx, id) },
 		IsQueue: func(name string) bool {
 			_, exists := n.queues.Lookup(name)

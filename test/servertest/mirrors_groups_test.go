@@ -81,6 +81,10 @@ func TestGroupMissesNothingBeforeTheStartOfAMirror(t *testing.T) {
 			awaitCopied(t, source, target, "t")
 			wait.Until(t, "the source's log start", func() bool { return logStartOf(t, target, "t") == 3 })
 			w.wantPoll(target, "d e")
+			const gauge = `chronik_group_missed_offsets{group="g"} 0`
+			if metrics := call(t, target, "GET /metrics", "").want(t, http.StatusOK); !strings.Contains(string(metrics.body), gauge+"\n") {
+				t.Errorf("the metrics lack %s", gauge)
+			}
 			trimSource(t, target, "t", 4)
 			w.wantPoll(target, "3-4 e")
 		})

@@ -319,7 +319,7 @@ export interface components {
             value: string | null;
             encoding?: components["schemas"]["Encoding"];
         };
-        /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: a single one can be a transaction marker. */
+        /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. */
         Missed: {
             /** @description The topic name. Present in polls and in reads of several topics. */
             topic?: string;
