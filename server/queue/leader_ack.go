@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/shard"
@@ -168,7 +169,9 @@ func (l *Leader) Redrive(ctx context.Context, id Partition) (int64, error) {
 	n := p.state.Redrive()
 	round := p.currentRound()
 	p.leave()
-	if err := round.wait(ctx); err != nil {
+	if err := round.wait(ctx); err != nil && n > 0 {
+		return 0, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, err)
+	} else if err != nil {
 		return 0, err
 	}
 	return n, nil

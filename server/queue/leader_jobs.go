@@ -39,7 +39,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response j
 	defer p.leave()
 	switch {
 	case r.One != nil:
-		response.Job, changes, err = p.changeJob(r.One)
+		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
 		response.Traceback = p.state.Traceback(r.One.Offset)
 	case r.Purge != nil:
 		if response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true; p.end < written {
@@ -50,7 +50,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response j
 	case len(r.Redrive) > 0:
 		response.Count, changes = p.state.RedriveOffsets(r.Redrive), true
 	default:
-		err = p.checkRedrive(r.CheckRedrive)
+		err = p.checkRedrive(r.CheckRedrive) // an empty request only shows that the leader responds
 	}
 	if changes {
 		p.endLetterWait() // an acknowledgement may wait for the letter of a canceled job
@@ -169,8 +169,7 @@ func skippedJob(offset int64, detail string) delivery.Job {
 func (p *ledPartition) jobID(offset int64) JobID { return JobID{p.topic, p.id.Index, offset} }
 
 // changeJob returns the job after the change. changed is false if the change was rejected or not needed.
-func (p *ledPartition) changeJob(r *oneJobRequest) (job delivery.Job, changed bool, err error) {
-	offset, change := r.Offset, r.Change
+func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.Job, changed bool, err error) {
 	j, err := p.findJob(offset)
 	if change == CancelJob && j.State == delivery.Canceled && errors.Is(err, server.ErrOffsetTrimmed) {
 		err = nil // the retry for a job that only its dead letter had
@@ -184,7 +183,6 @@ func (p *ledPartition) changeJob(r *oneJobRequest) (job delivery.Job, changed bo
 	fits, changed := true, true
 	switch state := j.State; {
 	case change == noChange, change == CancelJob && state == delivery.Canceled, change == DeliverJobNow && state == delivery.Locked,
-		r.Redrives != nil && j.Redrives > *r.Redrives,
 		change != CancelJob && state == delivery.Waiting && !j.Dying && offset < p.state.Next():
 		changed = false
 	case change == CancelJob && (state.Unfinished() || state == delivery.Dead):

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +11,13 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -110,7 +115,7 @@ func (s *Service) Redrive(ctx context.Context, q *Queue) (total int64, err error
 	partitions := slices.Collect(s.partitionsOf(q))
 	return redriveResult(sumOfPartitions(len(partitions), func(i int) (int64, error) {
 		p := &partitions[i]
-		response, err := s.sendToLeader(ctx, p, &controlRequest{Redrive: &redriveRequest{refOf(q), p.TopicID, p.Index}}, true)
+		response, err := s.applyAtMostOnce(ctx, q, p, &controlRequest{Redrive: &redriveRequest{refOf(q), p.TopicID, p.Index}})
 		if err != nil {
 			return 0, fmt.Errorf("redrive %s/%d: %w", p.topic.Name, p.Index, err)
 		}
@@ -145,8 +150,8 @@ func sumOfPartitions(n int, f func(i int) (int64, error)) (total int64, err erro
 	return total, err
 }
 
-// sendToLeader follows a partition through a failover.
-func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request *controlRequest, changes bool) (controlResponse, error) {
+// routerTo follows a partition through a failover.
+func (s *Service) routerTo(p *placedPartition) route.Router[controlRequest, controlResponse] {
 	router := s.router
 	router.Find = func(context.Context, string) (server.NodeID, error) {
 		leader, err := s.o.Cluster.Leader(p.topic.Name, p.Index)
@@ -155,21 +160,55 @@ func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request 
 		}
 		return leader.Node, err
 	}
-	call := route.Call[controlRequest]{Request: request, Timeout: leaderTimeout, Write: changes}
-	if changes && request.Jobs != nil {
-		call.Rejected = jobsUnchanged
+	return router
+}
+
+// sendToLeader also retries an attempt that may have been applied, so it is only for reads and for a cancel.
+func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request *controlRequest) (controlResponse, error) {
+	call := route.Call[controlRequest]{Request: request, Timeout: leaderTimeout}
+	if one := request.Jobs.One; one != nil && one.Change != noChange {
+		call.Write, call.Rejected = true, jobsUnchanged
 	}
-	res, err := router.Do(ctx, call)
+	res, err := s.routerTo(p).Do(ctx, call)
 	if err != nil {
 		return controlResponse{}, err
 	}
 	return res.Response, nil
 }
 
-// jobsUnchanged reports the errors that precede a change. Leader.serveJobs turns later ones into ErrOutcomeUnknown.
+// applyAtMostOnce is sendToLeader without a retry after an unknown outcome. Workers may have handled the jobs by then,
+// so a retry could deliver them again, and its count would omit those of the first attempt.
+func (s *Service) applyAtMostOnce(ctx context.Context, q *Queue, p *placedPartition, request *controlRequest) (controlResponse, error) {
+	// An empty request waits out a failover first. A change sent to a leader that is already down would have an unknown outcome.
+	if s.entries.Allows(format.JobOutcomes) {
+		if _, err := s.sendJobs(ctx, q, p, jobRequest{}); err != nil {
+			return controlResponse{}, err
+		}
+	}
+	var response controlResponse
+	var unknown error
+	router := s.routerTo(p)
+	err := router.DoFunc(ctx, "", func(node server.NodeID) (err error) {
+		write := outcome.Start(ctx)
+		response, err = router.Send(ctx, node, request, leaderTimeout)
+		if jobsUnchanged(request, err) && !errors.Is(err, peer.ErrLost) {
+			write.Rejected()
+		} else if route.Retryable(err) {
+			unknown = wireerr.New(fmt.Sprintf("node %d may have applied the request: %v", node, err), server.ErrOutcomeUnknown)
+			return nil // the router would retry the error
+		}
+		return err
+	})
+	if err = cmp.Or(unknown, err); err != nil {
+		return controlResponse{}, err
+	}
+	return response, nil
+}
+
+// jobsUnchanged reports the errors that precede a change. The Leader turns later ones into ErrOutcomeUnknown.
 func jobsUnchanged(_ *controlRequest, err error) bool {
 	before := []error{
-		partition.ErrInTransaction,
+		partition.ErrInTransaction, partition.ErrReadOnly,
 		ErrJobState, ErrUnknownJob, ErrUnknownQueue, ErrNotSubscribed, ErrNotUpgraded, server.ErrOffsetTrimmed, server.ErrUnknownTopic,
 		server.ErrNotLeader, shard.ErrLoading, forward.ErrUnreachable, plog.ErrCorrupt,
 	}

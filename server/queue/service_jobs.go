@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
 
-// jobRequest concerns the jobs of one partition. Exactly one of the optional fields is set.
+// jobRequest concerns the jobs of one partition. At most one of the optional fields is set.
 type jobRequest struct {
 	Queue   queueRef
 	TopicID server.TopicID
@@ -30,8 +30,6 @@ type jobRequest struct {
 type oneJobRequest struct {
 	Offset int64
 	Change JobChange
-	// Redrives is the job's count before a resend. A higher one shows that an earlier attempt of the request was applied.
-	Redrives *int `json:",omitempty"`
 }
 
 type purgeRequest struct{ IncludeDead bool }
@@ -65,8 +63,12 @@ func errBehindTransaction(first JobID) error {
 
 func (s *Service) sendJobs(ctx context.Context, q *Queue, p *placedPartition, r jobRequest) (jobResponse, error) {
 	r.Queue, r.TopicID, r.Index = refOf(q), p.TopicID, p.Index
-	changes := r.Purge != nil || len(r.Redrive) > 0 || r.One != nil && r.One.Change != noChange
-	response, err := s.sendToLeader(ctx, p, &controlRequest{Jobs: &r}, changes)
+	request := &controlRequest{Jobs: &r}
+	if r.Purge != nil || len(r.Redrive) > 0 || r.One != nil && r.One.Change != noChange && r.One.Change != CancelJob {
+		response, err := s.applyAtMostOnce(ctx, q, p, request)
+		return response.Jobs, err
+	}
+	response, err := s.sendToLeader(ctx, p, request)
 	return response.Jobs, err
 }
 
@@ -105,7 +107,7 @@ func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobC
 	if err != nil {
 		return Job{}, err
 	}
-	response, err := s.sendJobChange(ctx, q, p, oneJobRequest{Offset: id.Offset, Change: change})
+	response, err := s.sendJobs(ctx, q, p, jobRequest{One: &oneJobRequest{id.Offset, change}})
 	if errors.Is(err, server.ErrOffsetTrimmed) {
 		return Job{}, fmt.Errorf("job %s: %w", id, err)
 	} else if err != nil {
@@ -121,18 +123,6 @@ func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobC
 		}
 	}
 	return job, nil
-}
-
-// sendJobChange makes a resend safe to retry. The job may have ended again by then, and would run a third time.
-func (s *Service) sendJobChange(ctx context.Context, q *Queue, p *placedPartition, r oneJobRequest) (jobResponse, error) {
-	if r.Change == ResendJob {
-		before, err := s.sendJobs(ctx, q, p, jobRequest{One: &oneJobRequest{Offset: r.Offset}})
-		if err != nil {
-			return before, err
-		}
-		r.Redrives = &before.Job.Redrives
-	}
-	return s.sendJobs(ctx, q, p, jobRequest{One: &r})
 }
 
 // Purge cancels the unfinished jobs of a queue, and the dead ones if includeDead is set. It returns their number,

@@ -1,22 +1,20 @@
 package servertest
 
 import (
-	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-func startJobQueue(t *testing.T, settings string) *Node {
+func startJobQueue(t *testing.T, settings string, opts ...Option) *Node {
 	t.Helper()
 	parallel(t)
-	n := Start(t)
+	n := Start(t, opts...)
 	create(t, n, `{"name":"jobs","partitions":1}`)
 	call(t, n, "PUT /v1/queues/work", `{"topics":["jobs"],"lock_ms":600000`+settings+`}`, jsonType).want(t, http.StatusCreated)
 	return n
@@ -81,36 +79,4 @@ func TestResendOfAJobWhoseDeadLetterIsBlocked(t *testing.T) {
 	if job := storedReceive(t, n, 1)[value]; job.Delivery != 1 {
 		t.Errorf("received %+v", job)
 	}
-}
-
-// A node retries a resend whose response was lost. By then, a worker may have finished the job again.
-func TestRetriedResendDeliversOnce(t *testing.T) {
-	n := startJobQueue(t, "")
-	produce(t, n, "jobs", "job")
-	service := n.Node().Queues()
-	q, _ := service.Lookup("work")
-	topic, err := n.Broker.Topic("jobs")
-	if err != nil {
-		t.Fatal(err)
-	}
-	request, err := json.Marshal(map[string]any{"Jobs": map[string]any{
-		"Queue": map[string]any{"Name": q.Name, "ID": q.ID, "Generation": q.Generation}, "TopicID": topic.ID,
-		"One": map[string]any{"Change": queue.ResendJob, "Redrives": 0},
-	}})
-	for range 2 {
-		storedAck(t, n, `{"accept":[%q]}`, storedReceive(t, n, 1)["job"].Receipt)
-		if _, failed := service.Serve(t.Context(), request); err != nil || failed != nil {
-			t.Fatal(err, failed)
-		}
-	}
-	var job struct {
-		State    string
-		Redrives int
-	}
-	call(t, n, "GET "+workJobs+"0/0", "").want(t, http.StatusOK).decode(t, &job)
-	if job.State != "accepted" || job.Redrives != 1 {
-		t.Errorf("the job is %+v", job)
-	}
-	call(t, n, "POST "+workJobs+"0/0/resend", "").want(t, http.StatusOK)
-	storedReceive(t, n, 1)
 }
