@@ -2498,8 +2498,8 @@ paths:
       summary: Deliver a queue's dead records again
       description: >-
         Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
-        so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
-        Without a body, it applies to all dead records.
+        so their other readers see no duplicates. The dead-letter topic keeps its copies. Without a body, it applies to all
+        dead records. A retry also redrives records that have failed again since.
       requestBody:
         content:
           application/json:
@@ -2669,8 +2669,8 @@ paths:
       summary: Make a job due now
       description: >-
         Ends the delay or the backoff of a job, which keeps its count of deliveries. It also lets a due job pass the
-        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. The
-        request is safe to retry.
+        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. A
+        retry causes no extra delivery, but can end a later backoff too.
       responses:
         '200':
           description: The job after the change.

@@ -172,7 +172,7 @@ func (q taskClient) redriveOne() {
 	var body struct{ Redriven int }
 	o := res.outcome()
 	if res.decode(&body) == nil && body.Redriven == 0 {
-		o = unknown // the node may have retried
+		o = notApplied
 	}
 	q.model.end(c, o)
 	if body.Redriven > 1 {
