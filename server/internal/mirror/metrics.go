@@ -81,7 +81,7 @@ func (c *collector) collectOnController(m *catalog.Mirror, report *syncReport, g
 	}
 	gauge(c.skipped, float64(skipped))
 	for _, sync := range report.of(m) {
-		if since := cmp.Or(sync.SyncedAt, report.Since); !m.Paused && !m.Promoted {
+		if since := cmp.Or(report.succeeded[sync.Kind].SyncedAt, report.Since); !m.Paused && !m.Promoted {
 			gauge(c.syncAge, max(c.s.now().Sub(since), 0).Round(time.Millisecond).Seconds(), sync.Kind)
 		}
 	}

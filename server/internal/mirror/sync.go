@@ -70,6 +70,9 @@ type syncReport struct {
 	Outdated map[string]string                `json:"outdated,omitempty"`
 	Warnings map[string][]string              `json:"warnings,omitempty"`
 	Revision int64                            `json:"revision"`
+
+	// succeeded is Kinds with the time that report omits, so that the metric's age does not jump. Only the controller has it.
+	succeeded map[string]mirrorspec.SyncStatus
 }
 
 // report omits the time of the last copy of the groups if m selects groups that it did not include.
@@ -82,7 +85,10 @@ func (s *syncState) report(m *catalog.Mirror) syncReport {
 		status.SyncedAt = time.Time{}
 		kinds[mirrorspec.SyncGroups] = status
 	}
-	return syncReport{Since: s.since, Kinds: kinds, Clamped: s.clamped, Outdated: s.outdated, Warnings: s.warnings, Revision: s.revision}
+	return syncReport{
+		Since: s.since, Kinds: kinds, Clamped: s.clamped, Outdated: s.outdated, Warnings: s.warnings, Revision: s.revision,
+		succeeded: maps.Clone(s.kinds),
+	}
 }
 
 // reportSync returns nil unless this node is the controller.
