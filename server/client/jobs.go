@@ -47,7 +47,7 @@ func (c *Client) CancelJob(ctx context.Context, queue string, id JobID) (Job, er
 	return callFor[Job](ctx, c, http.MethodPost, id.path(queue)+"/cancel", nil)
 }
 
-// DeliverJobNow ends the delay or the backoff of a job. It is safe to retry.
+// DeliverJobNow ends the delay or the backoff of a job. A retry causes no extra delivery, but can end a later backoff too.
 func (c *Client) DeliverJobNow(ctx context.Context, queue string, id JobID) (Job, error) {
 	return callFor[Job](ctx, c, http.MethodPost, id.path(queue)+"/deliver-now", nil)
 }
