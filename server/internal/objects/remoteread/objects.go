@@ -75,13 +75,13 @@ func (r *Reader) damagedObject(o object, first, next int64, why string) error {
 // fetch fills buf with the bytes of an object from a position on.
 func (r *Reader) fetch(ctx context.Context, o object, position int64, buf []byte) error {
 	body, err := r.o.Store.GetRange(ctx, o.name(), o.position+position, int64(len(buf)))
-	if errors.Is(err, fs.ErrNotExist) {
-		return cmp.Or(r.o.Check(ctx), error(vanishedError{r.damagedObject(o, o.key.First, o.key.Next, "the object is missing"), time.Now()}))
-	} else if err != nil {
-		return err
+	if err == nil {
+		_, err = io.ReadFull(body, buf)
+		body.Close()
 	}
-	defer body.Close()
-	_, err = io.ReadFull(body, buf)
+	if errors.Is(err, fs.ErrNotExist) { // also from the body, if the download has resumed after the object was merged
+		return cmp.Or(r.o.Check(ctx), error(vanishedError{r.damagedObject(o, o.key.First, o.key.Next, "the object is missing"), time.Now()}))
+	}
 	return err
 }
 

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -36,6 +37,9 @@ type bucket struct {
 	remote  remotelog.Range
 	batches [][]byte // of one record each, by offset; nil for a compacted one
 	times   []int64
+
+	// missesLate reports a missing object while its body is read, as a download does that resumes after a lost connection.
+	missesLate bool
 
 	down                 atomic.Bool
 	requests, downloaded atomic.Int64
@@ -62,7 +66,9 @@ func (b *bucket) List(ctx context.Context, prefix, after string, limit int) (lis
 }
 
 func (b *bucket) GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
-	if b.objects[key] == nil {
+	if b.objects[key] == nil && b.missesLate {
+		return io.NopCloser(iotest.ErrReader(fs.ErrNotExist)), nil
+	} else if b.objects[key] == nil {
 		return nil, fs.ErrNotExist
 	}
 	b.downloaded.Add(length)
@@ -305,25 +311,27 @@ func TestSmallObjectsAreReadTogether(t *testing.T) {
 
 // The merged object also crosses the ends of spans.
 func TestReadFollowsAMerge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, dir := newBucket(t, 4, 4, 10), directory(plog.ID{})
-		b.remote.Spans[2].Bytes = sharedBytes
-		r := b.reader(t, 2<<20)
-		b.check(t, r, 0, 1)
-		var keys []logobject.Key
-		var contents [][]byte
-		for _, name := range slices.Sorted(maps.Keys(b.objects)) {
-			if k, _ := logobject.ParseKey(name[len(dir):]); k.Epoch == 2 {
-				keys, contents = append(keys, k), append(contents, b.objects[name])
+	for _, missesLate := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b, dir := newBucket(t, 4, 4, 10), directory(plog.ID{})
+			b.remote.Spans[2].Bytes, b.missesLate = sharedBytes, missesLate
+			r := b.reader(t, 2<<20)
+			b.check(t, r, 0, 1)
+			var keys []logobject.Key
+			var contents [][]byte
+			for _, name := range slices.Sorted(maps.Keys(b.objects)) {
+				if k, _ := logobject.ParseKey(name[len(dir):]); k.Epoch == 2 {
+					keys, contents = append(keys, k), append(contents, b.objects[name])
+				}
 			}
-		}
-		merged, content, err := logobject.Merge(dir, keys, contents, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.objects = map[string][]byte{dir + merged.String(): content}
-		for _, offset := range []int64{4, 8, 12, 0} {
-			b.check(t, r, offset, 1)
-		}
-	})
+			merged, content, err := logobject.Merge(dir, keys, contents, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.objects = map[string][]byte{dir + merged.String(): content}
+			for _, offset := range []int64{4, 8, 12, 0} {
+				b.check(t, r, offset, 1)
+			}
+		})
+	}
 }
