@@ -82,7 +82,7 @@ type pointRequest struct {
 
 func (c *scheduler) sameDirectory() bool { return c.state().directory(c.o.ClusterID) == c.store.Name() }
 
-// current never becomes true again. The scheduler's context is canceled only some time after it has become false.
+// current reports whether the scheduler's term and directory still apply. Its context is canceled only some time later.
 func (c *scheduler) current() bool { return c.meta.Controls(c.term) && c.sameDirectory() }
 
 // ended reports whether a failure may only be the result of the scheduler's end.
