@@ -9,7 +9,7 @@
 # Clients must authenticate. The first start creates the secret file on the volume.
 
 # "make version" writes this default. "make image" also passes the commit.
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG COMMIT=unknown
 
 # Go cross-compiles, so an image for another processor needs no emulator.

@@ -10,7 +10,7 @@ import (
 
 // release is the only source of the version number. "make version" copies it to
 // the image, the chart and the clients.
-const release = "0.5.0"
+const release = "0.6.0"
 
 // The linker may set these, with -X main.version and -X main.commit. Many builds
 // share a version, so nothing may use it as a cache key or to detect a feature.

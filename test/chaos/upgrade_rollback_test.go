@@ -72,7 +72,7 @@ func (o *oldCluster) queueWithSchemas() func(*Member) {
 // working if that release has them.
 func TestUpgradeWithRollback(t *testing.T) {
 	prepareUpgrade(t)
-	for _, release := range []string{firstRelease, secondRelease, thirdRelease, fourthRelease} {
+	for _, release := range []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease} {
 		t.Run(release, func(t *testing.T) { upgradeWithRollback(t, release) })
 	}
 }
@@ -101,7 +101,7 @@ func upgradeWithRollback(t *testing.T, release string) {
 	write(one, "before") // a transaction also waits until the version is agreed
 	zeroTopic(one, "zero")
 	useFeatures := func(*Member) {}
-	if release == thirdRelease || release == fourthRelease {
+	if release != firstRelease && release != secondRelease {
 		useFeatures = o.queueWithSchemas()
 		topics = append(topics, "jobs")
 	}

@@ -28,6 +28,7 @@ const (
 	secondRelease = "227633b" // has no queues, schemas and racks
 	thirdRelease  = "4fbd93f2"
 	fourthRelease = "bd4177f0"
+	fifthRelease  = "4c4724d6"
 )
 
 // prepareUpgrade builds all binaries and then marks the test as parallel, so that
@@ -41,6 +42,7 @@ func prepareUpgrade(t *testing.T) {
 	buildRelease(t, secondRelease)
 	buildRelease(t, thirdRelease)
 	buildRelease(t, fourthRelease)
+	buildRelease(t, fifthRelease)
 	built(t)
 	t.Parallel()
 }

@@ -29,10 +29,13 @@ func (a authorized) RoundTrip(r *http.Request) (*http.Response, error) {
 // releasedSources lists what each release's archive has, oldest first.
 func releasedSources() []releasedSource {
 	var all []releasedSource
-	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2", "bd4177f0"} {
+	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2"} {
 		all = append(all, releasedSource{release, "data"}, releasedSource{release, "backup"})
 	}
-	return append(all, releasedSource{"bd4177f0", "bucket"})
+	for _, release := range []string{"bd4177f0", "4c4724d6"} {
+		all = append(all, releasedSource{release, "data"}, releasedSource{release, "backup"}, releasedSource{release, "bucket"})
+	}
+	return all
 }
 
 type releasedSource struct{ release, source string }

@@ -5,8 +5,9 @@ info:
   summary: A distributed log service over HTTP.
   description: >-
     Chronik stores records in topics. A topic is divided into partitions, and each partition is a log in which every
-    record has an offset. Offsets are consecutive, never change, and are at most 2^53-1. An offset that marks a position
-    in the log, such as a committed offset, is the offset of the next record.
+    record has an offset. Offsets increase, never change, and are at most 2^53-1. They can have gaps, which transactions,
+    fences, compaction and mirrors leave. An offset that marks a position in the log, such as a committed offset, is
+    where reading continues.
 
 
     By default (`acks=all`), a write is acknowledged after every in-sync replica has synced it to disk.
@@ -16,6 +17,15 @@ info:
     `retryable` says whether the same request can succeed later, and `outcome` says whether the request may have changed
     anything. Responses with status 429 or 503 include `Retry-After`. The HTTP server itself rejects oversized headers
     with a plain 431 and malformed HTTP with a plain 400.
+
+
+    **Warnings.** The response to a request that succeeds but discards or widens something has `warnings`, a list of
+    sentences for people. The field is absent if there are none.
+
+
+    **Retries.** A request that changes data is applied at most once if it has an `Idempotency-Key` header, also where
+    its operation does not list that header. Polls, receives, acknowledgments, the steps of a cluster
+    restore and requests for a session, token or signed URL ignore it.
 
 
     **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
@@ -284,6 +294,7 @@ paths:
         cluster's restore points. It has no leaders until the restore is complete, and deleting it cancels the restore.
         Repeating the request returns the running restore. Returns 409 `topic_exists` if the name is in use, 404
         `unknown_restore_point` if no point matches, and 409 `unusable_restore_point` if that one is damaged or stale.
+        For a deleted topic, it first waits up to 20 seconds for the upload of its last records, and then returns 503.
       requestBody:
         content:
           application/json:
@@ -331,6 +342,76 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/topics/{topic}/restore/upload:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+    put:
+      operationId: beginTopicUpload
+      tags: [topics]
+      summary: Start restoring a topic from another backup
+      description: >-
+        Used by `chronik topic restore --from`, which reads the backup itself. Creates the topic with a new id and without
+        leaders. Send its records to the partitions' `restore/upload` paths with that `topic_id`. Repeating the request
+        returns the running restore, and deleting the topic cancels it. Returns 409 `topic_exists` if the name is in use.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicUpload'}
+            example: {backup_id: monday, point_time: '2026-01-31T12:00:00Z', source: greetings, source_id: 5b0f0c1e-7c57-4d0b-9a57-3c1f2a6d8e90, leader_epochs: [1]}
+      responses:
+        '200':
+          description: The restore is running.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    post:
+      operationId: completeTopicUpload
+      tags: [topics]
+      summary: Finish restoring a topic from another backup
+      description: >-
+        Restores the offsets of groups, and elects the leaders of all partitions. Returns 503 if a live replica lacks records:
+        send them again, and repeat the request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicUploadResult'}
+            example: {topic_id: 5b0f0c1e-7c57-4d0b-9a57-3c1f2a6d8e90, partitions: [{first: 0, start: 0, end: 0}]}
+      responses:
+        '200':
+          description: The restore is complete.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
   /v1/topics/{topic}/partitions:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -357,8 +438,8 @@ paths:
       tags: [partitions]
       summary: Add partitions
       description: >-
-        Existing records do not move, so new records with the same key may go to a different partition. For a compacted
-        topic, the request is therefore rejected unless `force` is true.
+        Existing records do not move, so new records with the same key may go to a different partition. The response
+        says so in `warnings`. For a compacted topic, the request is rejected unless `force` is true.
 
 
         A mirrored topic returns 409 `mirrored_topic`.
@@ -517,6 +598,8 @@ paths:
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
+            Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
@@ -577,6 +660,8 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -643,6 +728,8 @@ paths:
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
+            Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
@@ -682,7 +769,8 @@ paths:
       tags: [produce]
       summary: Write a batch of records
       description: >-
-        Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+        Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more
+        in that partition, so a retry keeps the order. `Content-Type` selects the format:
 
 
         - `application/json`: an array of records in `records`. The response has one result per record, in request
@@ -697,6 +785,10 @@ paths:
         - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`,
         `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The
         response is always the summary described under `Prefer: return=minimal`.
+
+        - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as
+        strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with
+        400 `bad_request` and its `line`.
 
         - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires
         `partition`. The response has one result per batch.
@@ -729,11 +821,12 @@ paths:
           description: >-
             With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A
             string gives its text, and any other value its compact JSON. If the field is missing or null, the record
-            has no key. Cannot be combined with `key`.
+            has no key, and the summary counts it in `missing_keys`. For CSV, the name of a column, in which a blank cell
+            counts as missing. Cannot be combined with `key`.
           schema: {type: string, minLength: 1, maxLength: 256}
         - name: key
           in: query
-          description: The key of every record, as text. Applies only to `text/plain` and `format=value`.
+          description: The key of every record, as text. Applies only to `text/plain`, `text/csv` and `format=value`.
           schema: {type: string}
         - {$ref: '#/components/parameters/Acks'}
         - {$ref: '#/components/parameters/ExpectOffset'}
@@ -752,6 +845,12 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - name: delimiter
+          in: query
+          description: For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
+          schema: {type: string}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody:
         required: true
         content:
@@ -761,6 +860,8 @@ paths:
           application/x-ndjson:
             schema: {$ref: '#/components/schemas/NdjsonStream'}
           text/plain:
+            schema: {type: string}
+          text/csv:
             schema: {type: string}
           application/vnd.kafka.recordbatch.v2:
             schema: {$ref: '#/components/schemas/Bytes'}
@@ -869,6 +970,8 @@ paths:
             Log-High-Watermark: {$ref: '#/components/headers/Log-High-Watermark'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
+            Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RecordPage'}
@@ -931,6 +1034,8 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -1274,6 +1379,73 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/topics/{topic}/partitions/{partition}/restore/upload:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {name: topic_id, in: query, required: true, description: The id that the start of the upload has returned., schema: {type: string, format: uuid}}
+    put:
+      operationId: beginPartitionUpload
+      tags: [topics]
+      summary: Start a partition of a topic's upload
+      description: Works like the same method of the partition's `restore` endpoint, but writes to all live replicas.
+      parameters:
+        - name: start
+          in: query
+          required: true
+          description: The first offset of the first batch, or the log start offset if there are no batches.
+          schema: {$ref: '#/components/schemas/Offset'}
+      requestBody:
+        required: false
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The partition is ready. Send batches starting at `Log-Next-Offset`.
+          headers:
+            Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    post:
+      operationId: uploadBatches
+      tags: [topics]
+      summary: Send record batches of a topic's upload
+      description: Works like the same method of the partition's `restore` endpoint, but writes to all live replicas.
+      requestBody:
+        required: true
+        content:
+          application/vnd.kafka.recordbatch.v2:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The batches are on disk.
+          headers:
+            Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
   /v1/topics/{topic}/partitions/{partition}/restore:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -1593,6 +1765,7 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
@@ -1633,7 +1806,10 @@ paths:
       operationId: deleteKey
       tags: [keys]
       summary: Delete a key
-      description: Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+      description: >-
+        Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a
+        newer value in place. With that header, a key without a value also gets a tombstone, and 404.
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
@@ -1758,6 +1934,11 @@ paths:
         without `ack` returns the same records again, so a lost response loses no records.
 
 
+        If retention or a trim has deleted offsets after the group's committed offset, the poll continues at the log start
+        and reports the range in `missed`, until the response is acknowledged. A partition without a committed offset
+        starts at `from`, and reports what is deleted after the group's first poll of the topic.
+
+
         The topics' partitions are divided among all members, including Kafka consumers with the same group ID. A member
         that does not poll for `session_ms` is removed, and its partitions are reassigned. A poll waits up to `wait_ms`
         while the group rebalances or there is nothing to read. A response without `generation` means that the member
@@ -1848,13 +2029,14 @@ paths:
       summary: Run a transaction
       description: >-
         Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or
-        nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to
-        topic, poll a group and send the poll's `ack` in `commit`.
+        nothing is. Readers of committed records see them after the commit has reached their partition; see `visible`.
+        For exactly-once processing from topic to topic, poll a group and send the poll's `ack` in `commit`.
 
 
         Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day
         returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes.
-        IDs are scoped to the user.
+        IDs are scoped to the user. The cluster remembers a million, so above 11 transactions per second the time is shorter.
+        The metric `chronik_transaction_id_window_seconds` shows it.
 
 
         409 `acknowledged` means that another request has already acknowledged the same records, and 409
@@ -1868,6 +2050,12 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - name: wait_visible
+          in: query
+          description: >-
+            Whether the response waits until every partition has received the commit. With `false`, it is sent as soon
+            as the commit is durable, so a read right after it may not see the records yet.
+          schema: {type: boolean, default: true}
       requestBody:
         required: true
         content:
@@ -1940,7 +2128,8 @@ paths:
       summary: Abort a transaction
       description: >-
         Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records.
-        Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
+        Also aborts an HTTP transaction that is in progress. A retry may run it again, also the node's own after a failover
+        or during an upgrade. Does nothing if no transaction is open.
       responses:
         '204':
           description: The ID no longer has an open transaction.
@@ -1962,7 +2151,7 @@ paths:
       summary: Get a group's lag
       responses:
         '200':
-          description: The lag of each partition that the group reads or has a committed offset for.
+          description: The lag of every partition of the topics that the group reads or has a committed offset in.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupLag'}
@@ -2089,6 +2278,13 @@ paths:
       tags: [queues]
       summary: Get a queue
       description: Returns the queue's settings and counts, in total and for each partition.
+      parameters:
+        - name: strict
+          in: query
+          description: >-
+            Fail instead of returning counts that are too low, as an autoscaler needs: 503 `no_leader` if a partition is
+            unavailable, and 403 if the user may not describe one of the queue's topics.
+          schema: {type: boolean}
       responses:
         '200':
           description: The queue.
@@ -2215,7 +2411,7 @@ paths:
       description: >-
         Locks records and returns each with a receipt. A record is delivered again unless it is accepted or rejected
         before its lock expires. The first request creates the queue with default settings. Each request can go to any
-        node.
+        node. If it finds no records and cannot reach some partition, it fails with a retryable error.
 
 
         The request can also acknowledge earlier records, with the fields of the `ack` operation. They are applied first.
@@ -2302,8 +2498,8 @@ paths:
       summary: Deliver a queue's dead records again
       description: >-
         Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
-        so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
-        Without a body, it applies to all dead records.
+        so their other readers see no duplicates. The dead-letter topic keeps its copies. Without a body, it applies to all
+        dead records. A retry also redrives records that have failed again since.
       requestBody:
         content:
           application/json:
@@ -2473,8 +2669,8 @@ paths:
       summary: Make a job due now
       description: >-
         Ends the delay or the backoff of a job, which keeps its count of deliveries. It also lets a due job pass the
-        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. The
-        request is safe to retry.
+        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. A
+        retry causes no extra delivery, but can end a later backoff too.
       responses:
         '200':
           description: The job after the change.
@@ -2944,6 +3140,24 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/fence:
+    delete:
+      operationId: unfenceCluster
+      tags: [mirrors]
+      summary: Accept writes again after a standby has taken over
+      description: >-
+        A standby's planned promotion leaves its source read-only. Undo that only if the standby is lost or no longer used,
+        because both clusters then accept writes, send webhooks and run schedules. Requires the `admin` role.
+      responses:
+        '204': {description: The cluster has no fence.}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/mirrors/{mirror}/pause:
     parameters:
       - {$ref: '#/components/parameters/MirrorName'}
@@ -3237,10 +3451,10 @@ paths:
       summary: Get the state of the continuous backup
       description: >-
         Returns the newest restore point, and each node's upload lag and last error. It makes no request to the object
-        store. Only an administrator sees the causes of errors and the names of stale partitions.
+        store. Only an administrator sees the causes of errors, and the names of stale or damaged partitions.
       responses:
         '200':
-          description: The state. Without an object store, `configured` is false.
+          description: The state. Without an object store, `configured` is false, and `error` is present if the cluster had one.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StorageStatus'}
@@ -3299,6 +3513,60 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/verify:
+    post:
+      operationId: verifyStorage
+      tags: [cluster]
+      summary: Verify the continuous backup now
+      description: >-
+        Makes the controller read all retained restore points and tiered records back, and repair what it can. A running
+        pass starts over. The request has no fields. Returns 409 `object_store_not_configured` without a store, and 409
+        `node_state` during an upgrade or a restore.
+      responses:
+        '202':
+          description: Poll `GET /v1/storage` until `verification.completed_pass` has reached `pass`.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/VerificationRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/confirm:
+    post:
+      operationId: confirmStorageChange
+      tags: [cluster]
+      summary: Confirm a change of the continuous backup
+      description: >-
+        Accepts a change that the cluster cannot tell from an accident. The `error` of `GET /v1/storage` names the one that
+        is needed. Returns 409 `object_store_not_configured` without a store, and 409 `node_state` during an upgrade or
+        while the live nodes have different settings.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StorageConfirmation'}
+            example: {change: settings}
+      responses:
+        '204': {description: 'The change is confirmed, or there was none.'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -3474,6 +3742,11 @@ paths:
         Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain
         is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no
         possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+
+
+        Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below
+        `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues.
+        Repeat it until it returns 202 before you stop the node.
 
 
         Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
@@ -3652,6 +3925,42 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Elected'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/recovery:
+    post:
+      operationId: recoverPartitions
+      tags: [cluster]
+      summary: Recover all offline partitions
+      description: >-
+        Runs an unclean election for each offline partition, including those of internal topics, and chooses the live
+        replica with the latest log. **Acknowledged records may be lost.** With `dry_run`, nothing changes.
+
+
+        The request waits up to 15 seconds for partitions whose nodes have just stopped or started. A partition that
+        stays offline does not fail the request, so check `failed`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RecoveryRequest'}
+            example: {dry_run: true}
+      responses:
+        '200':
+          description: The result for each partition that was offline.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recovery'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -3924,7 +4233,8 @@ paths:
       summary: Change a user's password
       description: >-
         Users who change their own password must send `old_password`. If `password` is omitted, a strong password is
-        generated. Sessions created with the old password are revoked.
+        generated. Sessions and signed URLs created with the old password are revoked, unless it is the same as the
+        new one.
       requestBody:
         required: false
         content:
@@ -3933,7 +4243,7 @@ paths:
             example: {}
       responses:
         '200':
-          description: The password was changed.
+          description: The password is set, or with `validate_only` could be set.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NewPassword'}
@@ -3954,7 +4264,7 @@ paths:
       operationId: listTokens
       tags: [security]
       summary: List API tokens
-      description: Administrators see all tokens. Other users see their own.
+      description: Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
       responses:
         '200':
           description: The tokens, without their secrets.
@@ -5151,6 +5461,24 @@ components:
       description: >-
         Write only if the first record gets this offset. Otherwise returns 412 `offset_conflict`. Requires a partition.
       schema: {$ref: '#/components/schemas/Offset'}
+    ExpectKeyOffset:
+      name: expect_key_offset
+      in: query
+      description: >-
+        Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise
+        returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has
+        deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they
+        are stored together or not at all. If partitions were added, the write goes to the partition that has the key's
+        records. With `partition`, the offset refers to that partition.
+      schema: {type: integer, format: int64, minimum: -1}
+    Ttl:
+      name: ttl
+      in: query
+      description: >-
+        On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number
+        of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the
+        leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+      schema: {type: string}
     FenceQuery:
       name: fence
       in: query
@@ -5191,7 +5519,8 @@ components:
 
 
         A partition remembers keys for up to 24 hours, limited to the last 100,000 single records and about 4 million
-        records from batches. The metric `chronik_idempotency_window_seconds` shows the current window.
+        records from batches. The metric `chronik_idempotency_window_seconds` shows the current window, and the alert
+        `ChronikDeduplicationWindowShort` fires if it gets short.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerId:
       name: Producer-Id
@@ -5296,8 +5625,8 @@ components:
         Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 &&
         headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds),
         `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB.
-        Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use
-        `has(json.total)` to test for a field.
+        Records that cannot be evaluated, for example because a field is missing, are skipped, and counted in `search`
+        or `Log-Search-Failed`. Use `has(json.total)` to test for a field.
       schema: {type: string}
       example: json.total > 6000
     Order:
@@ -5407,7 +5736,7 @@ components:
 
         Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A
         record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single
-        record without `format=json`, the JSON document replaces the stored value.
+        record without `format=json`, the JSON document replaces the stored value, and `Log-Schema-Error` reports a failure.
       schema: {type: string, enum: [json, decoded]}
     TopicId:
       name: topic_id
@@ -5622,8 +5951,16 @@ components:
       description: With `value=decoded`, the ID of the schema that the body was decoded with.
       schema: {type: integer, format: int32}
     Log-Schema-Error:
-      description: With `value=decoded`, why the value could not be decoded. The body is the value as stored.
+      description: >-
+        With `value=decoded`, why a value could not be decoded. The body has that value as stored. With `format=value`,
+        it describes the first such record and starts with `TOPIC/PARTITION@OFFSET`. It is a trailer if the response has
+        already started.
       schema: {type: string}
+    Log-Search-Failed:
+      description: >-
+        With `format=value`, the number of records that were skipped because `where` could not be evaluated. Absent if it
+        is 0, and for a signed URL. A long response sends it as a trailer.
+      schema: {type: integer}
   requestBodies:
     RecordBody:
       description: The record's value. May be empty.
@@ -5860,6 +6197,7 @@ components:
         partitions: {type: integer, format: int32, minimum: 1}
         replication_factor: {type: integer, format: int32, minimum: 1, maximum: 32767}
         configs: {$ref: '#/components/schemas/Configs'}
+        validate_only: {type: boolean, description: 'If true, only check the request. The status is then 200.'}
     TopicPatch:
       type: object
       additionalProperties: false
@@ -5869,6 +6207,7 @@ components:
           type: object
           description: The configs to change. A null value resets a config to its default.
           additionalProperties: {type: [string, 'null']}
+        validate_only: {type: boolean, description: 'If true, only check the request, and return the topic as it is.'}
     Configs:
       type: object
       description: Topic configs, using Kafka's names. All values are strings.
@@ -5889,6 +6228,9 @@ components:
           type: object
           description: The configs that were set explicitly.
           additionalProperties: {type: string}
+        configs_hidden:
+          type: boolean
+          description: In a list, true if `configs` is empty because the caller lacks DescribeConfigs. Otherwise absent.
         internal: {type: boolean, description: Whether this is an internal topic managed by Chronik.}
         created_at: {type: string, format: date-time}
         effective_configs:
@@ -5897,6 +6239,12 @@ components:
           items: {$ref: '#/components/schemas/ConfigEntry'}
         write_rules: {$ref: '#/components/schemas/WriteRules'}
         stats: {$ref: '#/components/schemas/TopicStats'}
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present in the response to a change that maps keys to other partitions: more partitions, or another
+            `chronik.partitioner`.
     TopicStats:
       type: object
       description: A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
@@ -5909,6 +6257,12 @@ components:
             The number of offsets from the log start offset to the high watermark. Includes transaction markers and
             records that compaction has removed.
         bytes: {type: integer, format: int64, description: The size of the leaders' logs. Followers are not counted.}
+        high_watermark_sum:
+          type: integer
+          format: int64
+          description: >-
+            The sum of the partitions' high watermarks. Deleting records does not lower it, so its growth is the write
+            rate. Absent unless every partition reported its high watermark.
         remote_bytes:
           type: integer
           format: int64
@@ -5938,6 +6292,7 @@ components:
         value: {type: string}
         default: {type: string}
         is_default: {type: boolean}
+        description: {type: string, description: What the config does., x-go-type-skip-optional-pointer: true}
     TopicList:
       type: object
       required: [topics]
@@ -6084,12 +6439,13 @@ components:
     Missed:
       type: array
       description: >-
-        Ranges of records that were deleted before this read reached them. The read continues after each range.
+        Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range.
+        A range counts offsets, not records: it may have held only aborted records or transaction markers.
       items:
         type: object
         required: [partition, offset, log_start_offset]
         properties:
-          topic: {type: string, description: The topic name. Present in reads of several topics.}
+          topic: {type: string, description: The topic name. Present in polls and in reads of several topics.}
           partition: {type: integer, format: int32}
           offset: {type: integer, format: int64, description: The first missing offset.}
           log_start_offset: {type: integer, format: int64, description: The offset at which the read continued.}
@@ -6129,6 +6485,12 @@ components:
         more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present if compaction can make the next page skip records, because the topic has too many partitions for a
+            cursor to hold their offsets.
         partitions:
           type: array
           items: {$ref: '#/components/schemas/PartitionPosition'}
@@ -6222,6 +6584,10 @@ components:
           type: integer
           format: int64
           description: The number of records written. Present only in a summary response (`return=minimal`).
+        missing_keys:
+          type: integer
+          format: int64
+          description: The number of records written without a key because they lack the `key_field`. Absent if it is 0.
     BatchResultItem:
       type: object
       description: The position of a stored record or record batch, or the error that it failed with.
@@ -6274,7 +6640,8 @@ components:
           minLength: 1
           maxLength: 249
           description: >-
-            An idempotency key for the transaction, scoped to the user. Without it, the request is not safe to retry.
+            An idempotency key for the transaction, scoped to the user. Without it or an `Idempotency-Key` header, the
+            request is not safe to retry.
         produce:
           type: array
           minItems: 1
@@ -6523,10 +6890,14 @@ components:
           maxLength: 256
           description: The current password. Required when users change their own.
         password: {type: string, maxLength: 256}
+        validate_only:
+          type: boolean
+          description: If true, only check the request and report `unchanged`. This needs the same permission as a change, and a mismatch is audited.
     NewPassword:
       type: object
       properties:
         password: {type: string, description: The generated password. It cannot be retrieved later.}
+        unchanged: {type: boolean, description: True if the user already had this password. Otherwise absent.}
     Grant:
       type: object
       additionalProperties: false
@@ -6601,6 +6972,16 @@ components:
         schema:
           type: string
           description: For `write`, encode the values with this version of the topic's schema, or `latest`.
+        keep_headers:
+          type: array
+          maxItems: 16
+          items: {type: string}
+          description: For `write`, store these request headers in the record, with their names in lower case.
+        idempotency_header:
+          type: string
+          description: >-
+            For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request
+            without it is rejected.
         expires_in_seconds:
           type: integer
           format: int64
@@ -6617,6 +6998,11 @@ components:
           type: string
           format: date-time
           description: When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present if `key`, `where` or `partition` was null, and so does not restrict the URL.
     PatternType:
       type: string
       description: >-
@@ -6774,7 +7160,7 @@ components:
           type: array
           items: {type: string}
           description: The topics that the group's members read or that it has committed offsets for.
-        lag: {type: integer, format: int64, description: The number of unread records across all partitions.}
+        lag: {type: integer, format: int64, description: The number of unread offsets across all partitions.}
         committed:
           type: integer
           format: int64
@@ -6788,7 +7174,7 @@ components:
       type: string
       description: >-
         The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848),
-        the coordinator does. HTTP members belong to `classic` groups.
+        the coordinator does. A group is `consumer` while any member uses that protocol. HTTP members can be in both.
       enum: [classic, consumer]
     GroupState:
       type: string
@@ -6828,7 +7214,7 @@ components:
         partitions:
           type: array
           items: {$ref: '#/components/schemas/GroupPartition'}
-        lag: {type: integer, format: int64, description: 'The total lag across all partitions, in records.'}
+        lag: {type: integer, format: int64, description: 'The total lag across all partitions, in offsets.'}
     GroupMember:
       type: object
       required: [member, protocol, client_id, host, leader, session_ms, topics, assignment]
@@ -6869,8 +7255,8 @@ components:
           type: integer
           format: int64
           description: >-
-            The number of records between `committed` and `end`. Counted from the log start if there is no committed
-            offset.
+            The number of offsets between `committed` and `end`, including those without a record. Counted from the log
+            start if there is no committed offset, or if that offset was deleted.
         member: {type: string, description: The member that the partition is assigned to.}
         error: {type: string, description: An error code that explains why the partition's offsets are unknown.}
     GroupLag:
@@ -7029,6 +7415,66 @@ components:
           type: array
           description: The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
           items: {$ref: '#/components/schemas/TopicRestore'}
+        verification: {$ref: '#/components/schemas/StorageVerification'}
+        pending_deletions: {type: integer, format: int32, description: How many deleted topics stay on the disks until a restore point has them.}
+    StorageVerification:
+      type: object
+      description: The result of reading the backup back. Absent until the upgrade to release 0.5.0 is finalized.
+      required: [completed_pass, repaired, damaged]
+      properties:
+        point_time: {type: string, format: date-time, description: The time of the newest retained point that was read back without damage.}
+        point_age_ms: {type: integer, format: int64, description: The age of that point.}
+        completed_pass: {type: integer, format: int64, description: The number of the last pass that has read the whole backup. 0 before the first.}
+        completed_at: {type: string, format: date-time, description: When that pass ended.}
+        running_since: {type: string, format: date-time, description: Present while a pass runs.}
+        error: {type: string, description: Why the verification does not advance. It is retried.}
+        repaired: {type: integer, format: int64, description: How many objects it has had uploaded again.}
+        damaged: {type: integer, format: int32, description: How many ranges of records or points cannot be read and were not repaired.}
+        damage:
+          type: array
+          description: Up to 30 of them, with tiered storage and the newest points first. Only an administrator sees them.
+          items: {$ref: '#/components/schemas/StorageDamage'}
+    StorageDamage:
+      type: object
+      description: '`points` has the numbers of the affected restore points. `records` is absent if their own objects are damaged.'
+      required: [reason]
+      properties:
+        records: {$ref: '#/components/schemas/DamagedRecords'}
+        points: {$ref: '#/components/schemas/NumberRange'}
+        tiered: {type: boolean, description: Whether readers of a tiered topic are affected too.}
+        reason: {type: string, description: What is wrong with the first object of the range.}
+        repair_error: {type: string, description: Why the partition's leader could not try a repair. It is retried hourly.}
+    DamagedRecords:
+      type: object
+      required: [topic, topic_id, partition, offsets]
+      properties:
+        topic: {type: string}
+        topic_id: {type: string}
+        partition: {type: integer, format: int32}
+        offsets: {$ref: '#/components/schemas/NumberRange'}
+    NumberRange:
+      type: object
+      description: Both ends are included.
+      required: [first, last]
+      properties:
+        first: {type: integer, format: int64}
+        last: {type: integer, format: int64}
+    VerificationRequest:
+      type: object
+      required: [pass]
+      properties:
+        pass: {type: integer, format: int64, description: The number of a pass that begins after the request.}
+    StorageConfirmation:
+      type: object
+      additionalProperties: false
+      required: [change]
+      properties:
+        change:
+          type: string
+          description: >-
+            `settings` adopts the flags of the live nodes, which can shorten the retention or end the backup. `loss` stops
+            reporting the points that are known to be damaged or missing. `owner` takes the backup over from another copy of
+            the cluster.
     NodeStorageStatus:
       type: object
       required: [id, alive, pending_bytes, sent_bytes, upload_lag_ms]
@@ -7055,6 +7501,19 @@ components:
           description: The first ten of them.
           items: {$ref: '#/components/schemas/StalePartition'}
         error: {type: string, description: Why the point is unreadable. Its counts are then 0.}
+        damage: {type: string, description: Present if the verification has found that the point cannot be restored whole.}
+        nodes: {type: array, items: {type: string}, description: 'The addresses of up to ten nodes, and the controller''s host name. Absent in points of 0.4.0.'}
+        topic_names: {type: array, items: {type: string}, description: The first ten topics.}
+        deleted_topics:
+          type: array
+          description: Up to ten topics that the point has as they were at their deletion. Only a topic restore uses them.
+          items:
+            type: object
+            required: [topic, topic_id, deleted_at]
+            properties:
+              topic: {type: string}
+              topic_id: {type: string, format: uuid}
+              deleted_at: {type: string, format: date-time}
     StalePartition:
       type: object
       required: [topic, partition, reason]
@@ -7065,7 +7524,8 @@ components:
         first_offset:
           type: integer
           format: int64
-          description: Present if a tiered partition has lost an object. The point has only the records from this offset on.
+          description: Replaces `has_gaps` in points of 0.4.0, which have only the records from this offset on.
+        has_gaps: {type: boolean, description: 'The partition is up to date, but has lost tiered objects. The point has all other records.'}
         reason: {type: string}
     RestorePointList:
       type: object
@@ -7093,6 +7553,7 @@ components:
             time without a zone is UTC. Defaults to `latest`.
         groups: {type: boolean, description: Also restores the offsets of groups that have no active members.}
         allow_stale: {type: boolean, description: Accepts a point that may have parts of transactions because of stale partitions.}
+        allow_gaps: {type: boolean, description: 'Restores the intact records of a damaged topic, and lists the rest in `gaps`.'}
         replication_factor:
           type: integer
           format: int32
@@ -7119,6 +7580,65 @@ components:
           description: An earlier topic with the same name, stale partitions, skipped groups, and queues that deliver the records again.
           items: {type: string}
         error: {type: string, description: 'Why the restore has failed, or why a running one does not advance.'}
+        deleted_at: {type: string, format: date-time, description: Present if the source is restored as it was at its deletion.}
+        backup_id: {type: string, description: Present if a client uploads the records. `copied_offsets` is then 0 until the end.}
+        gap_count: {type: integer, format: int32, description: How many parts of the backup were damaged.}
+        gaps: {type: array, description: The first 50 of them., items: {$ref: '#/components/schemas/BackupGap'}}
+    BackupGap:
+      type: object
+      additionalProperties: false
+      required: [topic, partition, reason]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offsets: {$ref: '#/components/schemas/NumberRange'}
+        partial: {type: boolean, description: 'Records are restored at these offsets, but some may be missing or outdated.'}
+        reason: {type: string, description: 'What is damaged. Without `offsets`, no record is lost.'}
+    TopicUpload:
+      type: object
+      additionalProperties: false
+      required: [backup_id, point_time, source, source_id, leader_epochs]
+      properties:
+        backup_id: {type: string, description: Identifies the records. Only a request with the same id resumes the restore.}
+        point_time: {type: string, format: date-time, description: The time of the backup.}
+        source: {type: string, description: The topic's name in the backup.}
+        source_id: {type: string, format: uuid, description: Its id there.}
+        replication_factor: {type: integer, format: int32, minimum: 1}
+        configs: {type: object, additionalProperties: {type: string}}
+        born: {type: integer, format: int32, description: How many partitions it was created with.}
+        leader_epochs: {type: array, items: {type: integer, format: int32}, description: 'For each partition, an epoch above those of its batches.'}
+        entries: {type: array, items: {$ref: '#/components/schemas/EntryBackup'}, description: The backup's entries about the topic.}
+        total_offsets: {type: integer, format: int64}
+        groups: {type: boolean, description: Whether the last request restores the offsets of groups.}
+        gap_count: {type: integer, format: int32}
+        gaps: {type: array, items: {$ref: '#/components/schemas/BackupGap'}}
+    TopicUploadResult:
+      type: object
+      additionalProperties: false
+      required: [topic_id, partitions]
+      properties:
+        topic_id: {type: string, format: uuid}
+        partitions:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [first, start, end]
+            properties:
+              first: {type: integer, format: int64, description: The first offset of the first batch.}
+              start: {type: integer, format: int64, description: The log start offset.}
+              end: {type: integer, format: int64, description: The offset after the last batch.}
+        offsets:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [group, partition, offset]
+            properties:
+              group: {type: string}
+              partition: {type: integer, format: int32}
+              offset: {type: integer, format: int64}
+              metadata: {type: string}
     StorageCheck:
       type: object
       required: [ok, nodes]
@@ -7258,7 +7778,8 @@ components:
           default: earliest
           description: >-
             Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of
-            a read's `from` parameter. The first poll that is assigned a partition determines its start.
+            a read's `from` parameter. The first poll that is assigned a partition determines its start. A partition that is
+            added after the group has started in its topic is read from its beginning.
         limit:
           type: integer
           format: int32
@@ -7320,6 +7841,12 @@ components:
         ack:
           type: string
           description: Send with the next poll after you have processed the records. Absent if there are no records.
+        missed: {$ref: '#/components/schemas/Missed'}
+        missed_ack:
+          type: string
+          description: >-
+            Present instead of `ack` if there is `missed` but no record. Send it as the `ack` of the next poll. Otherwise
+            the following polls report the same ranges.
         retry_after_ms:
           type: integer
           format: int64
@@ -7380,6 +7907,22 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long a worker holds a record, in milliseconds. Defaults to 30,000.
+        timeout_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 604800000
+          description: >-
+            The time limit of each delivery to a worker, in milliseconds. One second after it, the lock ends despite renewals,
+            and the delivery has failed. Defaults to null, which is no limit.
+        max_age_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 1000
+          maximum: 31622400000
+          description: >-
+            A job is not delivered later than this after it first became due, in milliseconds. It is skipped instead, or is dead
+            if a delivery has failed. A skip raises the alert `ChronikQueueSkipsJobs`. Defaults to null, which is no limit.
         max_deliveries:
           type: [integer, 'null']
           format: int32
@@ -7417,11 +7960,21 @@ components:
           type: [string, 'null']
           description: >-
             Deliver only the records that match this expression, in the language of a read's `where` parameter. The others
-            are skipped, as are records for which it fails because of their content, such as a missing field. A record that
-            exceeds the expression's cost limit becomes dead. Defaults to null.
+            are skipped, as are records for which it fails because of their content, such as a missing field. Such a failure
+            raises the alert `ChronikQueueSkipsJobs`. A record that exceeds the expression's cost limit becomes dead. Defaults to null.
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePushSettings'}
+        validate_only:
+          type: boolean
+          description: >-
+            If true, only check the request, and respond with 200 and the settings that the queue would have. Its topics
+            need not exist yet. Secrets and headers for an existing webhook are compared, which requires DescribeConfigs
+            on the group; see `changed_secrets`.
         name: {type: string, readOnly: true, description: Ignored.}
+        needs_owner: {type: boolean, readOnly: true, description: Ignored.}
+        has_kafka_configs: {type: boolean, readOnly: true, description: Ignored.}
+        changed_secrets: {type: array, items: {type: string}, readOnly: true, description: Ignored.}
+        warnings: {type: array, items: {type: string}, readOnly: true, description: Ignored.}
         dead_letter_owner: {type: string, readOnly: true, description: Ignored.}
         created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
         waiting: {type: integer, format: int64, readOnly: true, description: Ignored.}
@@ -7456,7 +8009,7 @@ components:
           type: string
           description: >-
             The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it
-            discards the stored `authorization` and `headers`.
+            discards the stored `authorization` and `headers`, which the response names in `warnings`.
         concurrency:
           type: [integer, 'null']
           format: int32
@@ -7476,6 +8029,14 @@ components:
           type: [string, 'null']
           description: >-
             `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+        content_type:
+          type: [string, 'null']
+          description: >-
+            The `Content-Type` of requests, of up to 255 bytes.
+            `auto`, the default when push is turned on, sends JSON objects and arrays as
+            `application/json` unless the record has a more specific type. `record` sends the record's `content-type`
+            header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every
+            value. A PUT without this field keeps the current setting.
         headers:
           type: [object, 'null']
           additionalProperties: {type: [string, 'null']}
@@ -7511,6 +8072,7 @@ components:
         has_authorization: {type: boolean}
         header_names: {type: array, items: {type: string}, description: The names of the custom headers. Absent if there are none.}
         value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
+        content_type: {type: string, description: '`auto`, `record` or a media type. If it is absent, the setting is `record`.'}
         owner:
           type: string
           description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
@@ -7522,7 +8084,7 @@ components:
       type: object
       description: >-
         A queue's settings, which `QueueSettings` describes, and its counts. Topics that the user may not describe are
-        omitted, also from the counts.
+        omitted, also from the counts. With `strict=true`, the request fails instead.
       required: [name, topics, from, lock_ms, max_deliveries, max_locked, backoff_ms, ordering, paused, created_at,
                  waiting, locked, delayed, dead, expired, oldest_ms]
       properties:
@@ -7532,6 +8094,8 @@ components:
           items: {type: string}
         from: {type: string}
         lock_ms: {type: integer, format: int64}
+        timeout_ms: {type: integer, format: int64, description: Absent if there is no limit.}
+        max_age_ms: {type: integer, format: int64, description: Absent if there is no limit.}
         max_deliveries: {type: integer, format: int32}
         max_locked: {type: integer, format: int32}
         backoff_ms:
@@ -7548,6 +8112,24 @@ components:
         where: {type: string, description: Absent if the queue delivers all records.}
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePush'}
+        needs_owner:
+          type: boolean
+          description: >-
+            True if the owner of the webhook, the dead letters or the filter can no longer log in, as after its API token
+            has ended. To take over, send those settings again.
+        has_kafka_configs: {type: boolean, description: True if the queue has settings that only Kafka clients can see and change.}
+        changed_secrets:
+          type: array
+          items: {type: string}
+          description: >-
+            Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ
+            from the stored ones. The audit log records each such response.
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present in the response to a change that removes a topic with the state of its jobs, or that discards the
+            webhook or one of its headers without naming it. Also returned with `validate_only`.
         created_at: {type: string, format: date-time}
         waiting:
           type: integer
@@ -7623,7 +8205,7 @@ components:
           items: {type: string}
           description: >-
             Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed.
-            For an existing queue, omit the field or name exactly the queue's topics.
+            For an existing queue, the queue must read each of them, and also delivers the records of its other topics.
         limit:
           type: integer
           format: int32
@@ -7650,6 +8232,9 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
+        isolate:
+          type: boolean
+          description: Set to true if the worker handles records that have `alone`.
         value:
           type: string
           description: >-
@@ -7672,6 +8257,10 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: '#/components/schemas/QueueRenew'}
+        postpone:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueuePostpone'}
     QueuePage:
       type: object
       description: "`results` and `failed` are present if the request had acknowledgements."
@@ -7683,7 +8272,7 @@ components:
         results:
           type: array
           items: {$ref: '#/components/schemas/QueueAckResult'}
-          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
         failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
         retry_after_ms:
           type: integer
@@ -7715,6 +8304,13 @@ components:
           items: {$ref: '#/components/schemas/Header'}
         delivery: {type: integer, format: int32, description: 'The number of deliveries, including this one.'}
         receipt: {type: string, description: Acknowledges this delivery on any node.}
+        timeout_ms: {type: integer, format: int64, description: "The queue's time limit for this delivery, if it has one."}
+        alone:
+          type: boolean
+          description: >-
+            Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other
+            jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit
+            does not run, and an expired lock does not count as a delivery.
     QueueAck:
       type: object
       additionalProperties: false
@@ -7736,6 +8332,10 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: '#/components/schemas/QueueRenew'}
+        postpone:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueuePostpone'}
     QueueRelease:
       type: object
       description: A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
@@ -7750,6 +8350,20 @@ components:
           maximum: 604800000
           description: The delay before the next delivery, in milliseconds. Defaults to the queue's backoff.
         reason: {type: string, description: As in `QueueReject`.}
+        traceback: {type: string, description: As in `QueueReject`.}
+    QueuePostpone:
+      type: object
+      description: A record to deliver again later. This delivery does not count toward `max_deliveries`.
+      additionalProperties: false
+      required: [receipt, delay_ms]
+      properties:
+        receipt: {type: string}
+        delay_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 604800000
+          description: The delay before the next delivery, in milliseconds.
     QueueReject:
       type: object
       description: A record that is dead, without further deliveries.
@@ -7760,6 +8374,9 @@ components:
         reason:
           type: string
           description: Why the record failed. It becomes a header of the dead letter. A long text is truncated.
+        traceback:
+          type: string
+          description: Where the handler failed. Beyond 4,096 bytes, its beginning and its end are kept.
     QueueRenew:
       type: object
       description: A record whose lock is extended. Its receipt stays valid.
@@ -7773,6 +8390,7 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
+        start: {type: boolean, description: Set to true before you run a record that has `alone`.}
     QueueAckResults:
       type: object
       required: [results, failed]
@@ -7780,7 +8398,7 @@ components:
         results:
           type: array
           items: {$ref: '#/components/schemas/QueueAckResult'}
-          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
         failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
     QueueAckResult:
       type: object
@@ -7838,7 +8456,8 @@ components:
           type: string
           description: >-
             `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the
-            queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+            queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer
+            knows how.
         detail: {type: string, description: 'Why the job is skipped, or what else it waits for, such as its key.'}
         deliveries:
           type: integer
@@ -7849,6 +8468,7 @@ components:
         locked_until: {type: string, format: date-time, description: When the lock of a locked job expires.}
         last_error: {type: string, description: 'The reason of the latest failed delivery, truncated to 256 bytes.'}
         last_error_at: {type: string, format: date-time}
+        last_traceback: {type: string, description: 'The traceback of that failure, if the worker sent one and it is still kept.'}
         record:
           $ref: '#/components/schemas/Record'
           description: Present in a list of dead letters, unless the record can no longer be read.
@@ -7929,10 +8549,13 @@ components:
           type: [string, 'null']
           description: >-
             Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`.
+            The others raise the alert `ChronikScheduleMissed`.
         paused:
           type: [boolean, 'null']
           description: Due times during a pause are never written. PUT changes it only if it is true or false.
+        validate_only: {type: boolean, description: 'If true, only check the request, and respond with 200 and the schedule as it would be.'}
         name: {type: string, readOnly: true, description: Ignored.}
+        needs_owner: {type: boolean, readOnly: true, description: Ignored.}
         owner: {type: string, readOnly: true, description: Ignored.}
         created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
         next_runs: {type: array, items: {type: string, format: date-time}, readOnly: true, description: Ignored.}
@@ -7968,12 +8591,15 @@ components:
         topic: {type: string}
         record:
           $ref: '#/components/schemas/ScheduleRecord'
-          description: Absent in a list, and for a user who has not supplied it and may not read the topic.
+          description: >-
+            Absent in a list, and for a user who has not supplied it and may not read the topic. A scoped token also
+            needs Read on the topic in its scope, unless its request has the record.
         missed: {type: string}
         paused: {type: boolean}
         owner:
           type: string
           description: The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+        needs_owner: {type: boolean, description: 'True if the owner can no longer log in, as after its API token has ended.'}
         created_at: {type: string, format: date-time}
         next_runs:
           type: array
@@ -8029,19 +8655,41 @@ components:
           items: {type: string}
           description: Names or patterns of the consumer groups whose offsets are copied. Defaults to all. An empty list selects none.
         schemas: {type: string, description: The URL of a schema registry whose schemas are imported with their IDs.}
+        standby:
+          type: boolean
+          description: >-
+            Copy a whole Chronik cluster, with its topic IDs, accounts, schemas, queues and schedules. This cluster must be empty
+            unless `adopt` is set, and responds to changes with 503 `read_only` until the promotion. Set `topics` to `["*"]`.
         acls: {type: boolean, description: Copy the ACLs of the mirrored topics and groups.}
         replication_factor: {type: integer, format: int32, description: The number of local replicas. Defaults to the node's default.}
         configs:
           type: object
           additionalProperties: {type: string}
           description: Topic configs that override those of the source.
-        throttle: {type: integer, format: int64, description: 'A limit in bytes per second, at least 1024. 0 means no limit.'}
+        throttle: {type: integer, format: int64, description: 'A limit in bytes per second for copying and verifying, at least 1024. 0 means no limit.'}
         adopt: {type: boolean, description: 'Continue existing local topics that match the source, as in a failback.'}
         allow_plaintext: {type: boolean, description: Allow logins without TLS.}
         source_tls: {type: boolean, description: Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.}
-        source_mechanism: {type: string, description: '`PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.'}
-        source_user: {type: string, description: The user name for the brokers.}
-        source_password: {type: string, writeOnly: true, description: The password of `source_user`. It is never returned.}
+        source_mechanism:
+          type: string
+          description: >-
+            `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `AWS_MSK_IAM`. Defaults to `OAUTHBEARER` with
+            `source_token_url`, and otherwise to `SCRAM-SHA-512` with a user.
+        source_user: {type: string, description: 'The user name for the brokers, the OAuth client ID, or the AWS access key ID.'}
+        source_password:
+          type: string
+          writeOnly: true
+          description: The password or secret of `source_user`, or a fixed token for `OAUTHBEARER`. It is never returned.
+        source_token_url:
+          type: string
+          description: The OAuth endpoint that issues tokens for the client credentials. The nodes must allow it with `--mirror-allow`.
+        source_token_scope: {type: string, description: 'The scopes to request from `source_token_url`, separated by spaces.'}
+        source_token_ca: {type: string, description: The CA certificates of `source_token_url` as PEM. Defaults to the system's CAs.}
+        source_extensions:
+          type: object
+          additionalProperties: {type: string}
+          description: SASL extensions for `OAUTHBEARER`. They are returned, so they must not be secret.
+        source_session_token: {type: string, writeOnly: true, description: The session token of temporary AWS credentials. It is never returned.}
         source_ca: {type: string, description: The CA certificates of the brokers as PEM. Defaults to the system's CAs.}
         source_cert: {type: string, description: A client certificate for the brokers as PEM.}
         source_key: {type: string, writeOnly: true, description: The private key of `source_cert` as PEM. It is never returned.}
@@ -8067,6 +8715,10 @@ components:
         created_at: {type: string, format: date-time}
         source_cluster_id: {type: string}
         error: {type: string, description: 'A failure that is being retried, or why the mirror is paused.'}
+        warnings:
+          type: array
+          items: {type: string}
+          description: What will differ from the source, such as patterns that match nothing and narrowed ACLs.
         topic_count: {type: integer, format: int32}
         stopped_partitions: {type: integer, format: int32}
         lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
@@ -8075,6 +8727,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/MirrorSync'}
         promotion: {$ref: '#/components/schemas/MirrorPromotion'}
+        set_aside:
+          type: array
+          items: {type: string}
+          description: What a standby has done with local data that its source lacks, newest first.
         topics:
           type: array
           items: {$ref: '#/components/schemas/MirrorTopic'}
@@ -8084,7 +8740,7 @@ components:
       description: The synchronization of one kind of metadata.
       required: [kind, count]
       properties:
-        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`.'}
+        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`. A standby has `metadata`, `state` and `groups`.'}
         synced_at: {type: string, format: date-time, description: The time of the last success. Absent before the first.}
         count: {type: integer, format: int32, description: 'The number of topics, groups, schema versions or ACLs.'}
         error: {type: string, description: Why the last attempt failed.}
@@ -8262,6 +8918,10 @@ components:
             When the responding node lost contact with the last controller. The information about other nodes and
             partitions dates from that time and may be stale. Absent while there is a controller.
         version: {type: string, description: The version of the responding node.}
+        read_only: {type: string, description: Why the cluster rejects changes with 503 `read_only`. Absent if it accepts them.}
+        max_format_version:
+          type: integer
+          description: The newest version of stored formats that this node supports. Absent before 0.5.0.
         trace_url:
           type: string
           description: >-
@@ -8329,6 +8989,12 @@ components:
           format: date-time
           description: When the controller declared the node down, or when the node left. Absent while it is alive.
         draining: {type: boolean, description: Whether the node is draining. A draining node is not given leadership.}
+        health:
+          type: string
+          description: >-
+            `healthy`, `slow_disk`, `slow_network`, or `probation` after the node was slow or failed repeatedly. A node
+            that is not healthy leads only the partitions that no healthier replica can lead. Independent of `alive`.
+        health_reason: {type: string, description: Why the node is not healthy. Absent if it is.}
         voter:
           type: boolean
           description: Whether the node votes in the metadata Raft group. A node that joins starts as a learner.
@@ -8397,6 +9063,16 @@ components:
           type: integer
           format: int64
           description: Free space on the disk of the node's data directory, in bytes.
+        disk_total_bytes:
+          type: integer
+          format: int64
+          description: The size of that disk, in bytes. Absent in the history, and if the node does not report it.
+        log_bytes:
+          type: integer
+          format: int64
+          description: >-
+            The size of the node's logs, as leader and as follower, in bytes. Absent in the history, and if the node
+            does not report it.
         disk_full: {type: boolean, description: Whether the node is rejecting writes because its disk is full.}
     Drain:
       type: object
@@ -8450,9 +9126,34 @@ components:
       properties:
         elected: {type: integer, format: int32, description: The number of partitions whose leader changed.}
         plan: {$ref: '#/components/schemas/ElectionPlan'}
+    RecoveryRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        topic: {type: string, description: The topic to recover. Defaults to all topics.}
+        dry_run: {type: boolean, description: 'Return the plans, and change nothing.'}
+        accept_data_loss: {type: boolean, description: Must be true unless `dry_run` is.}
+    Recovery:
+      type: object
+      required: [offline, failed, partitions]
+      properties:
+        offline: {type: integer, description: The number of partitions that were offline.}
+        failed: {type: integer, description: 'How many of them stay offline, or would after a dry run.'}
+        partitions:
+          type: array
+          description: The offline partitions of the topics that the user may describe, sorted by topic and number.
+          items: {$ref: '#/components/schemas/PartitionRecovery'}
+    PartitionRecovery:
+      type: object
+      required: [topic, partition]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        plan: {$ref: '#/components/schemas/ElectionPlan'}
+        error: {type: string, description: Why the partition stays offline.}
     ElectionPlan:
       type: object
-      description: The effect that an unclean election would have. Returned only for a dry run.
+      description: The effect of an unclean election. Returned for a dry run and for a recovery.
       required: [leader, replicas]
       properties:
         leader: {type: integer, format: int32, description: The replica that would become the leader.}
@@ -8761,6 +9462,8 @@ components:
         - unknown_schedule
         - schedule_exists
         - too_many_schedules
+        - already_applied
+        - outcome_lost
         - not_upgraded
         - lock_expired
         - queue_exists
@@ -8771,6 +9474,7 @@ components:
         - promotion_blocked
         - mirror_exists
         - source_unavailable
+        - read_only
         - invalid_schema
         - schema_not_found
         - corrupt_batch
@@ -9107,6 +9811,7 @@ components:
       outcome: not_applied
       description: >-
         `expect_offset`, `fence`, `Producer-Seq` and Kafka record batches apply to one partition. Add `partition`.
+        So does `expect_key_offset` for a key that has records in several partitions.
     transactional_batch:
       title: Transactional and control batches are not accepted here
       status: 400
@@ -9461,7 +10166,9 @@ components:
       status: 412
       retryable: false
       outcome: not_applied
-      description: '`If-Match` or `If-None-Match` did not hold. Read the key again and retry with its current `ETag`.'
+      description: >-
+        `If-Match`, `If-None-Match` or `expect_key_offset` did not hold. Read the key again, and retry with its current
+        `ETag` or with `current_offset`.
     topic_id_mismatch:
       title: The topic was deleted and re-created
       status: 412
@@ -9526,15 +10233,15 @@ components:
       outcome: not_applied
       description: >-
         The node has too much pending work, such as writes or searches. Retry after `Retry-After` and reduce
-        concurrency.
+        concurrency. If `detail` names `--client-state-bytes`, the node has no memory for a new producer name or group.
     too_many_bytes_in_flight:
       title: Too many bytes are in flight on this node
       status: 429
       retryable: true
       outcome: not_applied
       description: >-
-        The request bodies held by the node have reached `--max-in-flight-bytes`. Retry after `Retry-After` and reduce
-        concurrency.
+        The request bodies held by the node have reached `--max-in-flight-bytes`, or its responses twice that. Retry after
+        `Retry-After` and reduce concurrency.
     internal:
       title: An internal error occurred
       status: 500
@@ -9695,6 +10402,18 @@ components:
       retryable: false
       outcome: not_applied
       description: Delete queues that are no longer used.
+    already_applied:
+      title: An earlier request with this Idempotency-Key was applied
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Passwords and large responses are not kept for a retry. To apply the request again, use a new key.
+    outcome_lost:
+      title: An earlier request with this Idempotency-Key may have been applied
+      status: 500
+      retryable: false
+      outcome: unknown
+      description: Its result was lost, for example in a crash. Check the current state, and use a new key to repeat the request.
     not_upgraded:
       title: Not all nodes support this feature yet
       status: 409
@@ -9749,6 +10468,12 @@ components:
       retryable: false
       outcome: not_applied
       description: The request had `If-None-Match`. To replace the mirror's settings, omit that header.
+    read_only:
+      title: The cluster is a standby, or its standby has taken over
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: Retry at the other cluster. During a planned promotion, both reject changes for a few seconds.
     source_unavailable:
       title: The mirror's source is unavailable
       status: 503
