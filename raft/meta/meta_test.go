@@ -79,9 +79,10 @@ func TestCommandsRoundTrip(t *testing.T) {
 		if r != req || fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", c) {
 			t.Errorf("%T: got %+v %+v, want %+v", c, r, got, c)
 		}
-		// 0.2.0 reads version 5, 0.3.0 version 6 and 0.4.0 version 7. Each would stop at a later kind.
+		// 0.2.0 reads version 5, 0.3.0 version 6, 0.4.0 version 7 and 0.5.0 version 8. Each would stop at a later kind.
 		if v := Needs(c); v > commandVersion || (v > TransactionsVersion) != (c.kind() > kindRestoreProducers) ||
-			(v > EntriesVersion) != (c.kind() > kindSetEntries) || (v > remoteVersion) != (c.kind() > kindSetRemoteRanges) {
+			(v > EntriesVersion) != (c.kind() > kindSetEntries) || (v > remoteVersion) != (c.kind() > kindSetRemoteRanges) ||
+			(v > BatchVersion) != (c.kind() > kindCopyProducers) {
 			t.Errorf("%T needs version %d", c, v)
 		}
 		if RequestID(raw) != req.ID {

@@ -75,10 +75,12 @@ func (n *Node) Shutdown(ctx context.Context) error {
 			s.Close()
 		}
 	}
-	n.push.close(ctx)
+	var webhooks sync.WaitGroup // the next leaders keep their locks, so the handover need not wait for them
+	webhooks.Go(func() { n.closePush(ctx) })
 	if !last {
 		n.handOver(ctx)
 	}
+	webhooks.Wait()
 	n.broker.Drain()
 	var errs []error
 	note := func(what string, err error) {
@@ -96,6 +98,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		n.objects.backup.Close()
 		n.handOver(ctx)
 	}
+	n.storeLocks(ctx)
 	n.closeQueues()
 	defer n.objects.close()
 	defer n.objects.backup.CloseReader()

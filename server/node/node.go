@@ -306,7 +306,7 @@ func (n *Node) open(ctx context.Context) error {
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),
-		MaxDecompressed: maxDecompressed, Mutation: n.o.Mutation, Audited: n.secured != nil,
+		MaxDecompressed: maxDecompressed, Mutation: n.o.Mutation, Audited: n.secured != nil, BeforeHandover: n.handOverQueues,
 		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute, Tuning: n.o.Tuning.Broker, HasObjectStore: n.objects.store != nil,
 	})
 	stored := make(chan error, 1)

@@ -35,11 +35,18 @@ func (n *Node) openPush() (err error) {
 	return nil
 }
 
-// close runs while the node still leads its partitions, so that it can acknowledge what was in flight.
+// close runs while the node still reaches the leaders of its partitions, so that it can acknowledge what was in flight.
 func (p *pushDelivery) close(ctx context.Context) {
 	if s := p.service.Load(); s != nil {
 		s.Close(ctx)
 	}
+}
+
+// closePush lets the webhooks in flight finish, within half of the shutdown timeout.
+func (n *Node) closePush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ShutdownTimeout)
+	defer cancel()
+	n.push.close(ctx)
 }
 
 func (p *pushDelivery) status(name string) queue.PushStatus {

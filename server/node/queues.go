@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/topicconfig"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // openQueues creates the node's queue service. The broker has not started yet.
@@ -33,6 +34,18 @@ func (n *Node) openQueues() {
 		Mutation:     n.o.Tuning.QueueMutation,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))
+}
+
+// handOverQueues is server.Options.BeforeHandover.
+func (n *Node) handOverQueues(ctx context.Context, ids []plog.ID) {
+	n.queues.Leader().HandOver(ctx, ids)
+}
+
+// storeLocks keeps the locks of the partitions that no other node has taken over.
+func (n *Node) storeLocks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stallInterval)
+	defer cancel()
+	n.handOverQueues(ctx, nil)
 }
 
 // closeQueues stops the queue service. It runs after the listeners have finished their

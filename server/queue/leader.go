@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 	"github.com/chroniklog/chronik/server/shard"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // Mutation disables safeguards of the state machine, to check that tests then fail.
@@ -48,6 +49,8 @@ type Leader struct {
 	mu     sync.RWMutex // never acquired before a ledPartition's
 	led    map[Partition]*ledPartition
 	queues map[string]*ledQueue
+	// handovers also pause the partitions that are loaded after HandOver.
+	handovers map[plog.ID]handover
 }
 
 // permitSource asks for permits to deliver the records of a queue that has a rate limit.
@@ -64,7 +67,7 @@ func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits perm
 	l := &Leader{
 		o: o, catalog: catalog, states: states, logs: o.Cluster.LedLogs(),
 		letterSlots: make(chan struct{}, maxLetterWriters), scheduled: make(chan struct{}, 1),
-		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{},
+		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{}, handovers: map[plog.ID]handover{},
 		requestPermits: permits, scanSlots: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
 	}
 	l.memory.bytes = cmp.Or(o.MemoryBytes, defaultMemoryBytes)
@@ -169,6 +172,9 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 			l.queues[id.Queue] = &ledQueue{gate: permitGate{watchers: &l.watchers, now: l.o.Now}}
 		}
 		p := newLedPartition(l, id, current, l.queues[id.Queue])
+		if h, ok := l.handovers[p.logID()]; ok && h.epoch == p.epoch {
+			p.pausedUntil.Store(&h.until)
+		}
 		l.led[id] = p
 		l.memory.partitions.Add(1)
 		l.wg.Go(p.load)

@@ -15,12 +15,15 @@ import (
 // Acknowledge applies acknowledgements and starts to store them. Those of a Kafka member are
 // applied all or not at all, and only to records that the member holds. If it has lost
 // only canceled ones, all fail with ErrLockExpired, but the others are applied.
+//
+// Without a member, it fails during a handover, because the next leader might keep the locks. Use Service.AckLeases then.
 func (l *Leader) Acknowledge(ctx context.Context, id Partition, member string, acks []Ack) (*PendingAcks, error) {
 	return l.acknowledge(ctx, id, member, acks, false)
 }
 
-// acknowledge can also fail acknowledgements with ErrBeyondRetention, for a sender that chooses its delays.
-func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, acks []Ack, checkRetention bool) (*PendingAcks, error) {
+// acknowledge has a mode for the Service, whose senders choose their delays and wait for the outcome. In it, an
+// acknowledgement can also fail with ErrBeyondRetention, and is applied during a handover.
+func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, acks []Ack, fromService bool) (*PendingAcks, error) {
 	p, err := l.enter(ctx, id)
 	if err != nil {
 		return nil, err
@@ -28,15 +31,20 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 	defer p.leave()
 	p.keepOutcomes()
 	pending := &PendingAcks{p: p, results: make([]error, len(acks))}
-	if checkRetention {
+	if fromService {
 		if err := p.rejectBeyondRetention(acks, pending.results); err != nil {
 			return nil, err
 		}
+	} else if err := p.checkHandover(); err != nil && member == "" {
+		return nil, err
 	}
 	if member != "" {
 		p.acknowledgeMember(member, acks, pending.results)
 	} else if err := p.acknowledgeLeases(acks, pending.results); err != nil {
 		return nil, err
+	}
+	if p.state.TakeExtended() {
+		pending.round = p.currentRound()
 	}
 	for i, a := range acks {
 		if pending.results[i] != nil || a.Action == Renew {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/shard"
-	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // confirmLifetime is how long a check of the leadership is reused. A successor needs an election and
@@ -113,7 +112,7 @@ func (p *ledPartition) recentlyConfirmed() bool {
 // confirmLeadership checks with the other replicas that this node has not been replaced. It may outlast ctx.
 func (p *ledPartition) confirmLeadership(ctx context.Context) error {
 	began := time.Now()
-	offsets, err := p.l.o.Cluster.Local().Confirmed(ctx, plog.ID{Topic: p.id.TopicID, Partition: p.id.Index})
+	offsets, err := p.l.o.Cluster.Local().Confirmed(ctx, p.logID())
 	if err == nil && offsets.LeaderEpoch != p.epoch {
 		err = errSuperseded
 	}
@@ -141,6 +140,10 @@ func (p *ledPartition) startConfirming() (wait func(context.Context) error) {
 // acquire locks records in offset order, and passes them to take. cost returns the bytes that a record
 // adds to the response. The error says why it could not continue.
 func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(located) int, take func(acquired)) (err error) {
+	if err := p.checkHandover(); err != nil {
+		p.shared.gate.settle(p.id, allowed, false)
+		return err
+	}
 	req := delivery.Request{
 		Member: r.Member, MaxRecords: r.MaxRecords, Through: -1, Lock: r.Lock, Probe: r.Probe, ReturnOnExpiry: r.ReturnOnExpiry,
 		Isolate: r.Isolate,

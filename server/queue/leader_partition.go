@@ -48,9 +48,10 @@ type ledPartition struct {
 	cancel context.CancelFunc
 	loaded chan struct{} // closed when loading has ended, also by an error
 
-	wakeAt    atomic.Int64              // when the state machine has work, in Unix nanoseconds
-	rests     atomic.Int64              // the sweeps that may omit the partition
-	confirmed atomic.Pointer[time.Time] // when the last successful check of the leadership began
+	wakeAt      atomic.Int64              // when the state machine has work, in Unix nanoseconds
+	rests       atomic.Int64              // the sweeps that may omit the partition
+	confirmed   atomic.Pointer[time.Time] // when the last successful check of the leadership began
+	pausedUntil atomic.Pointer[time.Time] // see HandOver
 
 	mu       sync.Mutex
 	stopped  error // not nil: the state must not be used
@@ -81,6 +82,8 @@ type ledPartition struct {
 	quiet      bool               // the last sweep found isQuiet, and no new record
 	unwatchLog func()             // see watchLog
 	retention  time.Duration      // of the topic, at the last sweep
+
+	storesLocks bool // all nodes can load them
 
 	session  *statelog.Session
 	writing  bool
@@ -173,6 +176,7 @@ func (p *ledPartition) config(q *Queue) delivery.Config {
 		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
 		Timeout: s.Timeout, MaxAge: s.MaxAge, Mirrored: topic.Configs[topicconfig.Mirror] != "",
 		Outcomes: p.l.catalog.entries.Allows(format.JobOutcomes), Filter: s.filterID(),
+		StoresLocks: p.l.catalog.entries.Allows(format.StoredLocks),
 	}
 }
 
@@ -223,8 +227,17 @@ func (p *ledPartition) enterLocked() error {
 	p.rests.Store(0)
 	p.now = p.l.o.Now().UnixNano()
 	p.renewBudget()
+	p.allowStoredLocks()
 	p.state.Advance(p.now)
 	return nil
+}
+
+// allowStoredLocks applies the end of a rolling upgrade to a state that was loaded during it.
+func (p *ledPartition) allowStoredLocks() {
+	if !p.storesLocks && p.l.catalog.entries.Allows(format.StoredLocks) {
+		p.storesLocks = true
+		p.state.Configure(p.config(p.queue))
+	}
 }
 
 // leave starts the work that the state machine asks for, unlocks the partition and wakes its watchers.

@@ -131,9 +131,15 @@ func (s *Service) acknowledgeAt(ctx context.Context, q *Queue, node server.NodeI
 	if len(failed) == 0 {
 		return response.parts, response.err
 	}
+	kept := s.hold(q, want, node, response.parts)
+	s.retryAcks(ctx, q, failed)
+	return kept(), response.err
+}
+
+// retryAcks follows the partitions of groups through a failover.
+func (s *Service) retryAcks(ctx context.Context, q *Queue, failed []*ackGroup) {
 	ctx, cancel := context.WithTimeout(ctx, server.FailoverTime)
 	defer cancel()
-	kept := s.hold(q, want, node, response.parts)
 	for len(failed) > 0 && s.o.Cluster.AwaitLeader(ctx) {
 		byNode := s.acksByLeader(failed)
 		failed = nil
@@ -145,7 +151,6 @@ func (s *Service) acknowledgeAt(ctx context.Context, q *Queue, node server.NodeI
 			failed = append(failed, again...)
 		})
 	}
-	return kept(), response.err
 }
 
 // tryAcks makes one attempt, and returns the groups for which another one may succeed.
@@ -202,18 +207,31 @@ func (s *Service) hold(q *Queue, want demand, node server.NodeID, parts []locked
 }
 
 // giveBack unlocks records that no worker has seen, without counting the delivery. If that fails,
-// their locks expire.
+// their locks expire. It follows a change of the leader, which may have stored the locks.
 func (s *Service) giveBack(q *Queue, node server.NodeID, parts ...lockedRecords) {
 	if len(parts) == 0 {
 		return
 	}
-	groups := make([]partitionAcks, len(parts))
+	groups := make([]*ackGroup, len(parts))
 	for i, part := range parts {
-		groups[i] = partitionAcks{topicID: part.topicID, index: part.index}
+		groups[i] = &ackGroup{partitionAcks: partitionAcks{topicID: part.topicID, index: part.index}}
 		for _, d := range part.deliveries {
 			groups[i].acks = append(groups[i].acks,
 				Ack{First: d.Offset, Last: d.Offset, Lease: d.Lease, Generation: d.Generation, Outcome: Outcome{Action: Return}})
 		}
 	}
-	s.spawn(func() { _, _ = s.exchangeWith(s.ctx, node, newExchange(q, groups, demand{})) })
+	s.spawn(func() { s.sendAcks(q, node, groups) })
+}
+
+// AckLeases sends acknowledgements that Leader.Acknowledge has not taken to the partition's leader. It returns when they
+// are durable, or after the time for a failover. If it fails, their locks expire.
+func (s *Service) AckLeases(q *Queue, id Partition, acks []Ack) {
+	s.sendAcks(q, s.o.Node, []*ackGroup{{partitionAcks: partitionAcks{id.TopicID, id.Index, acks}}})
+}
+
+// sendAcks is for groups whose results are not needed. It tries node first.
+func (s *Service) sendAcks(q *Queue, node server.NodeID, groups []*ackGroup) {
+	if failed, _ := s.tryAcks(s.ctx, q, node, groups, demand{}); len(failed) > 0 {
+		s.retryAcks(s.ctx, q, failed)
+	}
 }

@@ -248,6 +248,7 @@ func TestMirroredTopicServesReadsGroupsAndQueues(t *testing.T) {
 	for _, r := range s.committed[1:] {
 		storedAck(t, n, `{"accept":[%q]}`, jobs[r.Value].Receipt)
 	}
+	storedAck(t, n, `{"release":[{"receipt":%q,"delay_ms":0}]}`, jobs[s.committed[0].Value].Receipt)
 	n.Restart() // the queue's stored state spans the jump
 	if _, ok := storedReceive(t, n, 1)[s.committed[0].Value]; !ok {
 		t.Error("the queue has lost its first record")

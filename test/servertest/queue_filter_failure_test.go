@@ -71,7 +71,7 @@ func TestPausedQueueSkipsNothing(t *testing.T) {
 // A new leader has to examine the records up to the one that is accepted.
 func TestPausedQueueSkipsNothingForALateAccept(t *testing.T) {
 	parallel(t)
-	n := Start(t)
+	n := Start(t, withoutStoredLocks)
 	q := newLedQueue(t, n, nil)
 	q.writeBatch(record.CodecNone, 3)
 	held := q.receive(0, 1, 2)

@@ -27,7 +27,7 @@ func storedMetric(t *testing.T, n *Node, series string) float64 {
 func TestQueueMetricsNeedNoWorker(t *testing.T) {
 	parallel(t)
 	var ahead atomic.Int64
-	n := Start(t, WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }))
+	n := Start(t, WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }), withoutStoredLocks)
 	create(t, n, `{"name":"jobs","partitions":2}`)
 	for _, value := range []string{"accepted", "rejected", "retried", "locked"} {
 		produce(t, n, "jobs", value)

@@ -426,7 +426,8 @@ func TestPushFailover(t *testing.T) {
 	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
 	e.hang()
-	c := StartCluster(t, 3, pushAllow(e.addr), WithClock(clock.now))
+	soon := WithConfig(func(c *config.Config) { c.ShutdownTimeout = 4 * time.Second }) // it waits for the request that hangs
+	c := StartCluster(t, 3, pushAllow(e.addr), WithClock(clock.now), soon)
 	create(t, c.Nodes[0], `{"name":"t","partitions":1,"replication_factor":3}`)
 	expectPlaced(t, c, "t")
 	pushBacklog(t, c.Nodes[0], 50)

@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // Options configure a server.Broker. Node, Now, Logger and Metrics are required.
@@ -50,6 +52,9 @@ type Options struct {
 	Keys *keyindex.Set
 	// MaxProducerBytes limits the memory of HTTP producers' names. 0 means no limit.
 	MaxProducerBytes int64
+
+	// BeforeHandover stores what the next leaders of some logs need from this node, until ctx is done. It is optional.
+	BeforeHandover func(ctx context.Context, ids []plog.ID)
 
 	// OrphanAge is how long a transaction may be open before the partition's leader checks that it
 	// still has a coordinator. The default of 16 minutes exceeds the longest transaction timeout.

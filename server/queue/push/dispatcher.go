@@ -363,8 +363,8 @@ func (d *dispatcher) queueAck(t ticket, o queue.Outcome) {
 	})
 }
 
-// acknowledge sends the queued acknowledgements without waiting for their sync. A record whose
-// acknowledgement is lost is delivered again.
+// acknowledge sends the queued acknowledgements without waiting for their sync. Those of a partition that has
+// moved follow it. A record whose acknowledgement is lost is delivered again.
 func (d *dispatcher) acknowledge(ctx context.Context) {
 	if len(d.acks) == 0 {
 		return
@@ -379,6 +379,8 @@ func (d *dispatcher) acknowledge(ctx context.Context) {
 		pending, err := d.leader.Acknowledge(ctx, p.Partition, "", acks)
 		if err != nil {
 			d.s.o.Logger.Debug("pushed records cannot be acknowledged", "queue", p.Queue, "topic", p.topic, "partition", p.Index, "error", err)
+			q := d.queue
+			d.requests.Go(func() { d.s.o.Queues.AckLeases(q, p.Partition, acks) })
 			continue
 		}
 		p.unsynced = pending

@@ -25,7 +25,7 @@ const (
 	pollInterval = 100 * time.Millisecond
 	// refreshPolls is the number of polls after which unsettled dispatchers refresh anyway, as tokens expire silently.
 	refreshPolls = 10
-	// shutdownGrace is how long Close lets requests finish, so that few records are delivered twice.
+	// shutdownGrace is how long Close lets requests finish if its context has no deadline.
 	shutdownGrace = 2 * time.Second
 	// abortGrace is how long Close then waits for the last acknowledgements.
 	abortGrace = 3 * leaderTimeout
@@ -96,8 +96,8 @@ func Start(o Options) *Service {
 	return s
 }
 
-// Close stops delivery, and stores the last attempts. Requests that outlast ctx or a short grace period are
-// canceled, and do not count as deliveries.
+// Close stops delivery, and stores the last attempts. Requests get half of the time until ctx's deadline. Those that
+// take longer are canceled, and do not count as deliveries.
 func (s *Service) Close(ctx context.Context) {
 	s.stopDelivery(ctx)
 	s.history.Close(ctx)
@@ -105,7 +105,11 @@ func (s *Service) Close(ctx context.Context) {
 
 // stopDelivery returns at most abortGrace after it has canceled the requests.
 func (s *Service) stopDelivery(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
+	grace := shutdownGrace
+	if deadline, ok := ctx.Deadline(); ok {
+		grace = time.Until(deadline) / 2
+	}
+	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	defer s.transport.CloseIdleConnections()
 	s.stop()

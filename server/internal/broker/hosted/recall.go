@@ -87,6 +87,7 @@ func (h *Replicas) renewEpoch(e *TopicEntry, p *PartitionEntry, epoch int32) {
 	if s.Leader != h.o.Node || s.LeaderEpoch != epoch || len(s.Eligible) > 0 || p.check.unconfirmed.Load() || !h.meta.HasController() {
 		return
 	}
+	h.beforeHandover(h.ctx, domain.LogID(e.Topic.ID, p.Number))
 	err := h.propose("renew a leader epoch", &meta.DemoteReplica{
 		TopicID: e.Topic.ID, Partition: p.Number, PartitionEpoch: s.PartitionEpoch,
 		Broker: h.o.Node, BrokerEpoch: h.nodes.Epoch(), Successor: h.o.Node, SuccessorEpoch: h.nodes.Epoch(),

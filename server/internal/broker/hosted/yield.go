@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -37,23 +38,35 @@ func (h *Replicas) Yield(ctx context.Context, cmd meta.Command) {
 	forward.Prepare(ctx, list, h.o.Node, h.leadership, h.nodes.Peers.Leader)
 }
 
-// FinishAppends pauses appends to the listed partitions that this node leads, and waits for those in flight.
+// FinishAppends pauses appends to the listed partitions that this node leads, and waits for those in flight
+// and for Options.BeforeHandover. The logs of the queues' state are not paused, because the leaders that are replaced by the
+// same command store their locks there. Those writes are safe to retry.
 func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
 	inFlight := make([]<-chan struct{}, 0, len(ids))
 	for _, id := range ids {
-		_, p, err := h.cache.PartitionByID(id)
-		if err != nil || p.State().Leader != h.o.Node {
+		e, p, err := h.cache.PartitionByID(id)
+		if err != nil || p.State().Leader != h.o.Node || e.Topic.Name == staterecord.Topic {
 			continue
 		}
 		if r := p.Replica(); r != nil {
 			inFlight = append(inFlight, r.Yield(yieldHold))
 		}
 	}
+	h.beforeHandover(ctx, ids...)
 	for _, done := range inFlight {
 		if !wake.Wait(ctx, done) {
 			return
 		}
+	}
+}
+
+// beforeHandover precedes every planned end of a leader epoch of this node.
+func (h *Replicas) beforeHandover(ctx context.Context, ids ...plog.ID) {
+	if h.o.BeforeHandover != nil && len(ids) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
+		defer cancel()
+		h.o.BeforeHandover(ctx, ids)
 	}
 }

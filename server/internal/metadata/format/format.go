@@ -5,7 +5,7 @@
 // docs/internals/ARCHITECTURE.md lists all stored formats.
 //
 // The agreed version is meta.Image.Version: 2 while a node of 0.1.0 may be
-// present, 5 while one of 0.2.0 may be, 6 for 0.3.0, 7 for 0.4.0, then 8, which a
+// present, 5 while one of 0.2.0 may be, 6 for 0.3.0, 7 for 0.4.0, 8 for 0.5.0, then 9, which a
 // new Feature needs. Fields of metadata commands and records need no Feature, because
 // package raft encodes every command in the agreed version.
 // A new topic config needs none either: its definition names the version (topicconfig.Since).
@@ -131,6 +131,8 @@ const (
 	DeletedTopics Feature = meta.RetireVersion
 	// Standbys are the entries of standbys, fences and takeovers, cursors of version 3, and logouts with an epoch.
 	Standbys Feature = meta.StandbyVersion
+	// StoredLocks are the pages with locks in the delivery state, which an older leader would delete.
+	StoredLocks Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -29,7 +29,7 @@ func TestEffective(t *testing.T) {
 }
 
 // A format version must not be raised without a Feature that gates it. The table has the
-// versions of 0.3.0, the last release, except for the unreleased metadata commands 7 and checkpoint 5.
+// versions of 0.5.0, the last release, except for the unreleased metadata commands 9 and pages of locks.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -39,12 +39,13 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"raft/meta/keys.go", "recordVersion", "2"},
 		{"raft/meta/keys.go", "movedVersion", "3"},
 		{"raft/meta/keys.go", "eligibleVersion", "4"},
-		{"raft/meta/version.go", "commandVersion", "8"},
+		{"raft/meta/version.go", "commandVersion", "9"},
 		{"server/backup/manifest.go", "Version", "1"},
 		{"server/node/datadir.go", "formatVersion", "1"},
 		{"server/partition/idempotency.go", "idempotencyVersion", "1"},
 		{"server/partition/snapshot.go", "snapshotVersion", "4"},
 		{"server/partition/upload.go", "manifestVersion", "2"},
+		{"server/queue/internal/delivery/page_locks.go", "locksVersion", "1"},
 		{"server/txn/record.go", "requestVersion", "0"},
 		{"storage/journal/file.go", "version", "1"},
 		{"storage/plog/checkpoint.go", "checkpointVersion", "5"},
@@ -59,7 +60,7 @@ func TestStoredFormatVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !regexp.MustCompile(`\b` + c.constant + ` += ` + c.version + `\b`).Match(source) {
-			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature above 7, which 0.4.0 has agreed on, "+
+			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature above 8, which 0.5.0 has agreed on, "+
 				"add a fixture, and update this table and docs/internals/ARCHITECTURE.md", c.file, c.constant, c.version)
 		}
 	}

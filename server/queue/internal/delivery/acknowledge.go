@@ -155,10 +155,13 @@ func (s *State) apply(e *entry, a *Ack) {
 		}
 	case Renew:
 		l := s.locks.get(e.offset)
-		if a.Start && l.reserved {
+		starts := a.Start && l.reserved
+		if starts {
 			l.reserved, l.limit = false, s.timeLimit()
 		}
+		l.restored = false
 		s.setLock(e.offset, l, a.Lock)
+		s.storeRenewal(e.offset, starts)
 	case Release:
 		s.events.Released++
 		s.fail(e, s.now, a.Delay, ResultReleased, cause{cmp.Or(a.Reason, reasonReleased), a.Traceback})

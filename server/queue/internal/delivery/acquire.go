@@ -101,6 +101,7 @@ func (s *State) Lock(r *Request, offset int64) uint64 {
 	if !l.returnOnExpiry && !l.reserved {
 		l.limit = s.timeLimit()
 	}
+	s.scheduleStore(&l)
 	s.setLock(offset, l, r.Lock)
 	s.events.Delivered++
 	s.firstReady() // drops the record from the heap
@@ -108,7 +109,8 @@ func (s *State) Lock(r *Request, offset int64) uint64 {
 }
 
 func (s *State) setLock(offset int64, l lock, d time.Duration) {
-	l.deadline = min(after(s.now, cmp.Or(d, s.cfg.Lock)), l.limit)
+	l.duration = cmp.Or(d, s.cfg.Lock)
+	l.deadline = min(after(s.now, l.duration), l.limit)
 	s.locks.set(offset, l)
 	s.nextExpiry = min(s.nextExpiry, l.deadline)
 }

@@ -14,6 +14,7 @@
 //	Job, DeadJobs            an operator looks at records
 //	Cancel, MakeDue, Resend  or changes one of them
 //	Redrive, Purge           or many
+//	StoreLocks               the leader is about to change
 //	Flush, Stored            changes are written as pages, from which Load restores the state
 //
 // Times are Unix nanoseconds. A State is not safe for concurrent use.

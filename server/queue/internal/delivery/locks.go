@@ -1,18 +1,25 @@
 package delivery
 
-import "iter"
+import (
+	"iter"
+	"time"
+)
 
 // lock is a worker's hold on a record.
 type lock struct {
 	lease          uint64
 	deadline       int64
-	limit          int64 // of deadline, from Config.Timeout
-	firstDue       int64 // see NoteAge
+	limit          int64         // of deadline, from Config.Timeout
+	firstDue       int64         // see NoteAge
+	duration       time.Duration // of the latest grant or renewal
+	stored         time.Duration // its span in the pages; 0: it is not stored
+	storeAt        int64         // when it is written next
 	member         string
 	probe          bool
 	returnOnExpiry bool
 	reserved       bool // the worker has not started the record, which it runs alone
 	watched        bool // see Watch
+	restored       bool // it has not been renewed since it was loaded
 }
 
 // blockOffsets is the number of bits in lockBlock.used.

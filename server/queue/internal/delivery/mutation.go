@@ -11,6 +11,10 @@ type Mutation struct {
 	SkipsDeadLetters bool
 	// ForgetsLocked stores locked records as done.
 	ForgetsLocked bool
+	// UnstoredLocks stores locks only at a handover.
+	UnstoredLocks bool
+	// HandsOverNoLocks stores locks only in the background.
+	HandsOverNoLocks bool
 	// EarlySuccessors delivers the next record of a key before the end of the previous one is stored.
 	EarlySuccessors bool
 	// IgnoresLimits applies neither Config.Timeout nor Config.MaxAge.

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -87,6 +88,27 @@ func (m *simulation) crash() {
 	m.state, m.writing, m.inWrite, m.unwritten, m.letters = m.load(), false, nil, nil, nil
 	for _, r := range m.log {
 		r.holder, r.lockedTo, r.stale = 0, 0, r.staleConfirmed
+		if e := m.state.find(r.Offset); e != nil && e.phase == locked {
+			l := m.state.locks.get(r.Offset)
+			r.holder, r.lockedTo = l.lease, l.deadline
+			if !slices.Contains(r.leases, l.lease) || l.deadline > m.now+int64(m.cfg.Lock) {
+				m.fail("offset %d was restored with %+v", r.Offset, l)
+			}
+		}
+	}
+}
+
+// handOver checks that the next leader has exactly the same locks, and that none is shorter.
+func (m *simulation) handOver() {
+	m.state.StoreLocks()
+	for m.writing || m.state.Dirty() {
+		m.store()
+	}
+	before := maps.Collect(m.state.locks.all())
+	m.crash()
+	kept := func(a, b lock) bool { return a.lease == b.lease && a.deadline <= b.deadline }
+	if after := maps.Collect(m.state.locks.all()); !maps.EqualFunc(before, after, kept) {
+		m.fail("a handover has changed the locks from %+v to %+v", before, after)
 	}
 }
 
@@ -287,6 +309,8 @@ func (m *simulation) step() {
 		m.state.Expiring(0, end, at)
 	case n < 190:
 		m.pass(m.rng.Int64N(15 * second))
+	case n < 192 && m.cfg.StoresLocks:
+		m.handOver()
 	case n < 196:
 		m.crash()
 	case n < 197:
@@ -347,7 +371,7 @@ func newSimulation(seed uint64, mutation Mutation) *simulation {
 		cfg: Config{
 			Lock: 20 * time.Second, MaxDeliveries: 3, MaxLocked: 5, MaxHeld: 2, MaxDelayed: 8, MaxDead: 1000,
 			Backoff: []time.Duration{5 * time.Second}, OrderByKey: seed%4 < 2, DeadLetters: true, Mutation: mutation,
-			Outcomes: seed%3 > 0, MaxNotes: []int{0, 0, 3}[seed%3],
+			Outcomes: seed%3 > 0, MaxNotes: []int{0, 0, 3}[seed%3], StoresLocks: seed%7 > 1,
 		},
 	}
 }

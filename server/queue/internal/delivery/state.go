@@ -35,6 +35,8 @@ type Config struct {
 	Mirrored bool
 	// Outcomes allows additions: pages with negative numbers, which keep errors and how records have ended.
 	Outcomes bool
+	// StoresLocks allows pages with locks.
+	StoresLocks bool
 	// Filter identifies the queue's filter, whose result for a finished record holds only while it is unchanged.
 	// It is 0 without a filter.
 	Filter uint64
@@ -113,6 +115,7 @@ type State struct {
 
 	locks      lockTable
 	nextExpiry int64 // no lock expires earlier
+	nextStore  int64 // no lock has to be written earlier
 	lastProbe  int64
 
 	parked  parkedRecords
@@ -135,6 +138,9 @@ type State struct {
 // Configure applies new settings.
 func (s *State) Configure(cfg Config) {
 	reorder := cfg.OrderByKey != s.cfg.OrderByKey
+	if cfg.StoresLocks && !s.cfg.StoresLocks {
+		s.nextStore = s.now
+	}
 	s.cfg = cfg
 	s.configureOutcomes()
 	if reorder {
@@ -155,6 +161,9 @@ func (s *State) Advance(now int64) {
 	s.now = now
 	if s.nextExpiry <= now {
 		s.expireLocks()
+	}
+	if s.nextStore <= now {
+		s.storeDueLocks()
 	}
 	for len(s.delayed) > 0 && s.delayed[0].due <= now {
 		top := s.delayed[0]
@@ -178,7 +187,7 @@ func (s *State) Advance(now int64) {
 
 // WakeAt returns the earliest time at which Advance, Unpark or TakeLetters may have work, or Never.
 func (s *State) WakeAt() int64 {
-	at := min(s.nextExpiry, s.dead.nextAttempt)
+	at := min(s.nextExpiry, s.nextStore, s.dead.nextAttempt)
 	if len(s.delayed) > 0 {
 		at = min(at, s.delayed[0].due)
 	}
@@ -241,8 +250,12 @@ func (s *State) setPhase(e *entry, to phase) {
 		}
 	case locked:
 		s.report(e, ResultCanceled, "")
-		if s.locks.remove(e.offset); s.locks.empty() {
-			s.nextExpiry = Never
+		if s.locks.at(e.offset).stored > 0 {
+			s.lockChanged(e.offset)
+		}
+		s.locks.remove(e.offset)
+		if s.locks.empty() {
+			s.nextExpiry, s.nextStore = Never, Never
 		}
 	case dying:
 		if s.dead.pending[e.offset].failed {

@@ -28,11 +28,14 @@ type storeState struct {
 	dirty    map[int64]struct{}
 	// dirtyNotes are those of the dirty pages whose notes have changed.
 	dirtyNotes map[int64]struct{}
+	// dirtyLocks are those whose stored locks have changed.
+	dirtyLocks map[int64]struct{}
 	sums       pageSums
 	// finished and flushed are the entries whose end is in no write yet, and in the current one.
 	finished, flushed []int64
 	// purges counts all purges, and the others those up to the current write and the last one.
 	purges, flushedPurges, storedPurges int
+	extended                            bool // see TakeExtended
 }
 
 // Session describes the leader that loads a state.
@@ -67,7 +70,7 @@ func (s *State) LeaseEpoch(lease uint64) int32 {
 	return s.store.epoch + int32(int16(lease>>48)-int16(s.store.epoch))
 }
 
-// Load restores a state from its pages, which are in order. It has no locks.
+// Load restores a state from its pages, which are in order. Its stored locks last for their span from Session.Now.
 func Load(cfg Config, session Session, pages []Page) (*State, error) {
 	s, err := decode(cfg, session, pages)
 	if err == nil {
@@ -80,7 +83,7 @@ func Load(cfg Config, session Session, pages []Page) (*State, error) {
 func decode(cfg Config, session Session, pages []Page) (*State, error) {
 	s := &State{
 		cfg: cfg, now: session.Now, seed: session.Seed, lease: session.firstLease(),
-		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, lastProbe: -1,
+		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, nextStore: Never, lastProbe: -1,
 		dead: deadRecords{
 			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
 			ranks: map[int64]rankRange{},
@@ -88,7 +91,8 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 		notes: noteTable{pages: map[int64][]note{}},
 		store: storeState{
 			epoch: session.Epoch, header: header{frontier: -1}, session: session.Number, origin: session.Origin,
-			dirty: map[int64]struct{}{}, dirtyNotes: map[int64]struct{}{}, sums: pageSums{pages: map[int64]uint32{}},
+			dirty: map[int64]struct{}{}, dirtyNotes: map[int64]struct{}{}, dirtyLocks: map[int64]struct{}{},
+			sums: pageSums{pages: map[int64]uint32{}},
 		},
 	}
 	s.next = min(session.Origin, session.LogEnd)
@@ -109,6 +113,12 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 			return nil, fmt.Errorf("page %d: %w", page.Number, err)
 		}
 	}
+	locks, additions := splitLocks(additions)
+	for _, page := range locks {
+		if err := s.loadLocks(page); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.Outcomes {
 		if err := s.loadAdditions(additions, session.LogEnd); err != nil {
 			return nil, err
@@ -121,7 +131,8 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 	return s, nil
 }
 
-// Truncate returns the pages of a state whose log has lost the records from end on.
+// Truncate returns the pages of a state whose log has lost the records from end on. They have no
+// locks, because they are for another cluster than that of the workers.
 func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
 	h, _ := decodeHeader(pages[headerPage]) // Rebase reports a corrupt header
 	return Rebase(pages, end, h.epoch)
@@ -142,6 +153,9 @@ func Rebase(pages map[int64][]byte, end int64, epoch int32) (map[int64][]byte, e
 	}
 	if pages[headerPage] == nil { // only the additions of a deleted state are left
 		return nil, nil
+	}
+	for _, offset := range s.lockedWhere(func(lock) bool { return true }) {
+		s.giveBack(s.find(offset))
 	}
 	changed, _ := s.Flush(math.MaxInt)
 	pages = maps.Clone(pages)
@@ -197,12 +211,18 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	h := s.header()
 	pages, complete = []Page{{Number: headerPage}}, true
 	size := 4*pageOverhead + len(h.outcomes) // the header and its additions
+	var lockList []Page                      // they are not part of the checksum
 	for _, number := range slices.Sorted(maps.Keys(s.store.dirty)) {
-		data, notes := s.encodePage(number), Page{}
+		data, notes, locks := s.encodePage(number), Page{}, Page{}
 		_, withNotes := s.store.dirtyNotes[number]
 		if withNotes {
 			notes = s.encodeNotes(number)
 			size += len(notes.Data) + pageOverhead
+		}
+		_, withLocks := s.store.dirtyLocks[number]
+		if withLocks {
+			locks = s.encodeLocks(number)
+			size += len(locks.Data) + pageOverhead
 		}
 		if size += len(data) + pageOverhead; size > maxBytes && len(pages) > 1 {
 			// A record below the header's frontier is done unless a page lists it.
@@ -212,6 +232,10 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 		if pages = append(pages, Page{number, data}); withNotes {
 			pages = append(pages, notes)
 		}
+		if withLocks {
+			lockList = append(lockList, locks)
+		}
+		delete(s.store.dirtyLocks, number)
 		delete(s.store.dirty, number)
 		delete(s.store.dirtyNotes, number)
 	}
@@ -233,7 +257,7 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	if s.outcomes.kept && len(pages) > 0 {
 		pages = append(pages, s.encodeOutcomes())
 	}
-	return pages, complete
+	return append(pages, lockList...), complete
 }
 
 // Stored reports that the pages of the last Flush are durable.
