@@ -29,6 +29,8 @@
 //	client_test.go      requests and their outcomes
 //	history_test.go     the model: every write and what is known about it
 //	jobs_test.go        the model of the queue: every job and how it ended
+//	queue_running_test.go
+//	                    a healthy worker, whose running jobs must not start again
 //	tasks_test.go       the model of the filtered queue: the states that each job may have
 //	observe_test.go     reads the state of a cluster
 //	check_test.go       compares a state with the model

@@ -37,6 +37,9 @@ func faults() map[string]fault {
 		"stale-disk":    staleDisk,
 		"empty-disk":    damageDisk((*servertest.Node).RemoveDataDir),
 		"missing-logs":  damageDisk((*servertest.Node).RemoveLogs),
+
+		rollingRestartFault: rollingRestart,
+		lateCrashFault:      lateCrash,
 	}
 }
 

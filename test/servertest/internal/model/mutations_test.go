@@ -57,6 +57,9 @@ func mutations() map[string]mutation {
 		"outlives-term":    {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},
 		storesAfterFailure: {operations: "slow-upload", faults: "full-disk,lose-two", violation: "upload out of order"},
 
+		"hands-over-no-locks": {Mutation: queue.Mutation{HandsOverNoLocks: true}, operations: "queue", faults: rollingRestartFault, violation: "started twice"},
+		"unstored-locks":      {Mutation: queue.Mutation{UnstoredLocks: true}, operations: "queue", faults: lateCrashFault, violation: "started twice"},
+
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"skips-added-partitions": {skipsAddedPartitions: true, operations: "growth", faults: "crash", violation: "incomplete reader"},

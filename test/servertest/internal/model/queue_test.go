@@ -31,6 +31,8 @@ func queueClients(w *worker) {
 		for w.next(80) {
 			w.workWithLimits()
 		}
+	case 5:
+		runJobs(w)
 	default:
 		workOnJobs(w)
 	}
@@ -53,6 +55,7 @@ func (r *run) createQueue() {
 	paused := toJSON(object{"topics": []string{jobs}, "dead_letter_topic": nil, "paused": true})
 	r.await("the paused queue is created", func() error { return r.cluster.send(r.ctx, 1, "PUT "+pausedPath, paused, jsonType).err() })
 	r.createTimedQueue()
+	r.createRunningQueue()
 }
 
 // redeployPaused repeats the PUT of the paused queue without "paused", and checks that it still delivers nothing.

@@ -52,6 +52,7 @@ type run struct {
 	schedules scheduleModel
 	orders    orderModel
 	leases    leaseModel
+	running   runningModel
 
 	comparedReads, damagedIndexes atomic.Int32 // for the timeline
 
@@ -131,7 +132,9 @@ func (r *run) execute() {
 		rng := r.plan.random(fmt.Sprint("fault ", i))
 		r.wait(millis(rng, 200, 600))
 		r.note("fault %s", name)
+		end := r.running.beginFault(name)
 		faults()[name](r, rng)
+		end()
 	}
 	if r.standby != nil {
 		r.standby.operator.Wait()
