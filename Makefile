@@ -29,7 +29,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
-.PHONY: bench bench-cluster bench-cloud bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
+.PHONY: bench bench-cluster bench-cloud bench-failover bench-election bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 .PHONY: version packages image release-image registry-chart lint-workflows
@@ -229,7 +229,7 @@ lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs s
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
 	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
-	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover
 	web/typecheck/run
 
 lint-workflows: ## check the GitHub workflows with actionlint
@@ -261,6 +261,7 @@ sdk: sdk-check ## check the Python and TypeScript clients, then run the scenario
 sdk-check: build ## lint, type-check, test, package and install the Python and TypeScript clients (needs python3, npm)
 	api/sdk/python/run check
 	api/sdk/typescript/run check
+	api/sdk/typescript/run script test/failover/clients.mjs
 
 sdk-scenarios: ## run the Python, TypeScript and Go clients through faults of real nodes (needs python3, npm, nginx)
 	CHRONIK_TEST_SDK=1 $(TEST) -count=1 -parallel 3 ./test/sdk
@@ -317,7 +318,11 @@ bench-kafka: build ## compare the Kafka listener with Apache Kafka (needs a JDK,
 bench-sdk: ## compare the Python and TypeScript clients with kafka-python and KafkaJS (needs python3, npm; BENCH_SHORT=1 for one round)
 	go test -vet=off -run '^$$' -bench '^BenchmarkClients$$' -benchtime 1x ./test/sdk
 
-bench-failover: ## measure the time until the next acknowledged write after a node is killed or stops responding (about four minutes)
+bench-failover: $(if $(CHRONIK_BIN),,build) ## show what real clients see when a node fails, beside Apache Kafka (needs root, ip, a JDK, Maven, python3, npm, nginx, HAProxy)
+	cd test/bench && go run . failover -chronik '$(abspath $(or $(CHRONIK_BIN),bin/chronik))' -systems '$(SYSTEMS)' -faults '$(FAULTS)' \
+	$(if $(CONTROLLER),-controller) $(if $(FAULT_TIME),-length $(FAULT_TIME))
+
+bench-election: ## measure the time until the next acknowledged write after a node is killed or stops responding (about four minutes)
 	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} $(TEST) -count=1 -timeout 30m -v -run '^TestFailover$$' \
 	-bench '^BenchmarkUnreachableLeader$$' -benchtime 10x ./test/chaos
 

@@ -154,13 +154,8 @@ func (b *bench) startKafkaUnder(ctx context.Context, under *profile, name string
 		if under != nil {
 			text += fmt.Sprintf(peerListeners, s.seeds[i], controllers[i], peers[i], advertised[i], advertised[nodes+i])
 		}
-		if err := os.WriteFile(file, []byte(text+more), 0o600); err != nil {
+		if err := b.formatKafka(ctx, file, text+more); err != nil {
 			return nil, err
-		}
-		format := b.kafkaClass([]string{"-Xmx256m", "-XX:TieredStopAtLevel=1"}, "kafka.tools.StorageTool", "format",
-			"-t", "AAAAAAAAQACAAAAAAAAAAQ", "-c", file)
-		if said, err := exec.CommandContext(ctx, b.java, format...).CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("format %s: %w: %s", node, err, said)
 		}
 		m := under.onDisk(i, b.file("data-"+node), member{node, s.seeds[i], b.java, b.kafkaClass(jvmOptions, "kafka.Kafka", file)})
 		p, err := b.start(m.name, m.address, m.binary, m.args...)
@@ -170,6 +165,19 @@ func (b *bench) startKafkaUnder(ctx context.Context, under *profile, name string
 		s.nodes = append(s.nodes, p)
 	}
 	return s, s.ready(ctx)
+}
+
+// formatKafka writes a broker's properties to a file, and creates its data directory.
+func (b *bench) formatKafka(ctx context.Context, file, properties string) error {
+	if err := os.WriteFile(file, []byte(properties), 0o600); err != nil {
+		return err
+	}
+	format := b.kafkaClass([]string{"-Xmx256m", "-XX:TieredStopAtLevel=1"}, "kafka.tools.StorageTool", "format",
+		"-t", "AAAAAAAAQACAAAAAAAAAAQ", "-c", file)
+	if said, err := exec.CommandContext(ctx, b.java, format...).CombinedOutput(); err != nil {
+		return fmt.Errorf("format %s: %w: %s", file, err, said)
+	}
+	return nil
 }
 
 // startChronik starts one node, or a cluster of three.

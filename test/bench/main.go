@@ -13,6 +13,7 @@
 //	BENCH_SHORT=1 make bench-kafka     about six
 //	make bench-cloud                   three nodes with a cloud's links and disks: about twelve minutes
 //	go run . -cloud -only latency      one of its rows; an unknown name lists them
+//	make bench-failover                what real clients see when a node fails: about twelve minutes
 //	go run . -standby                  a standby against a plain mirror: about four minutes
 //
 // Absolute figures of a shared machine say little, so every workload is run
@@ -74,6 +75,10 @@ func run(ctx context.Context, args []string) error {
 			return superviseMain(args[1:])
 		case "probe":
 			return probeMain(args[1:])
+		case "failover":
+			return failoverMain(ctx, args[1:])
+		case "trial":
+			return trialMain(ctx, args[1:])
 		case "unpack":
 			return unpackMain(args[1:])
 		}

@@ -35,6 +35,7 @@ type diskState struct {
 	charged    atomic.Int64 // the part of the server's writtenBytes that has entered the queue
 	syncs      atomic.Int64
 	busyUntil  atomic.Int64 // Unix nanoseconds
+	hung       atomic.Bool  // While it is set, no call returns.
 }
 
 func mapProfile(name string) (*profileState, error) {

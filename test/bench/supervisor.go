@@ -134,6 +134,9 @@ func superviseMain(args []string) error {
 	_ = unix.IoctlSetInt(seccompFD, unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP)
 	watched := []unix.PollFd{{Fd: seccompFD, Events: unix.POLLIN}, {Fd: int32(pidfd), Events: unix.POLLIN}, {Fd: int32(timer), Events: unix.POLLIN}}
 	for began := time.Now(); ; {
+		for s.state.hung.Load() && os.Getppid() == pid {
+			time.Sleep(10 * time.Millisecond)
+		}
 		for len(s.held) > 0 && s.held[0].due <= time.Since(began) {
 			_ = ioctl(seccompFD, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&s.held[0].response)) // The caller may have been killed.
 			s.held = slices.Delete(s.held, 0, 1)

@@ -102,7 +102,7 @@ var top = map[string][]string{
 	"server/chaos":      {},
 	"server/sim":        {},
 	"server/client": {
-		"server/chronik", "test/realrun", "server/backup", "server/internal/backup/continuous",
+		"server/chronik", "test/realrun", "test/failover", "server/backup", "server/internal/backup/continuous",
 		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync", "server/internal/apply/...",
 	},
 	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore", "server/internal/backup/verifier"},
