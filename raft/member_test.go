@@ -124,13 +124,17 @@ func testEmptiedNodeReplacesItself(t *testing.T) {
 	if n.Status().RaftID == old {
 		t.Fatal("the emptied node took its old raft id")
 	}
+	// The next disk may be replaced as soon as the node is ready.
+	waitReady(t, n.Node)
+	if s := n.Status(); !slices.Contains(s.voters, s.RaftID) || s.Changing {
+		t.Errorf("the node is ready without its vote: %+v", s)
+	}
 	wait.Until(t, "the node is replaced", func() bool {
 		s := c.nodes[1].Status()
 		replaced := false
 		c.nodes[1].View(func(m *meta.Image) { _, ok := m.Member(old); replaced = !ok })
 		return replaced && slices.Equal(sorted(s.Voters), []NodeID{1, 2, 3}) && len(s.Learners) == 0
 	})
-	waitReady(t, n.Node)
 	c.converged()
 	n.View(func(m *meta.Image) {
 		if _, ok := m.Member(old); ok || len(m.Members()) != 3 {

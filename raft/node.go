@@ -204,6 +204,7 @@ func (n *Node) Turns() (turns uint64, busy bool) {
 }
 
 // Ready returns a channel that is closed once a leader is known and the local metadata has caught up with it.
+// A voter that has lost its log must also have its vote again.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Refused returns a channel that receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster
@@ -295,13 +296,23 @@ func (n *Node) publishStatus() {
 		n.progress.clearFailures()
 		n.leaderChanged.signal()
 	}
-	if st.Lead != 0 && st.Applied.Term == st.Term && st.Applied.Index >= st.Commit {
+	if st.Lead != 0 && st.Applied.Term == st.Term && st.Applied.Index >= st.Commit && !n.awaitsVote(st) {
 		select {
 		case <-n.ready:
 		default:
 			close(n.ready)
 		}
 	}
+}
+
+// awaitsVote reports whether the member that this node was before it lost its log is still a voter. That member
+// counts as down, so the loss of one more disk could leave no majority.
+func (n *Node) awaitsVote(st State) bool {
+	self, voters, outgoing := n.id().raftID, st.Conf.GetVoters(), st.Conf.GetVotersOutgoing()
+	if slices.Contains(voters, self) { // during joint consensus, the outgoing voters still need a majority
+		return len(outgoing) > 0 && !slices.Contains(outgoing, self)
+	}
+	return slices.ContainsFunc(voters, func(id uint64) bool { return n.nodeOf(id) == n.opts.NodeID })
 }
 
 // nodeOf returns the node id for a raft id. Only the event loop may call it.
