@@ -108,6 +108,7 @@ type session struct {
 	beat  bool  // there was a healthy heartbeat, not just the benefit of the doubt
 	reads byte  // Heartbeat.Reads
 	full  bool  // Heartbeat.Full
+	hung  bool  // the last heartbeat was not Healthy
 	speed Speed
 	// filled is when that was last so, or may have been.
 	filled int64
@@ -160,7 +161,7 @@ func (c *Core) Heard(now int64, h Heartbeat) bool {
 	if h.Epoch > s.epoch {
 		s = session{epoch: h.Epoch, last: now}
 	}
-	s.heard, s.reads, s.full, s.speed = now, h.Reads, h.Full, h.Speed
+	s.heard, s.reads, s.full, s.hung, s.speed = now, h.Reads, h.Full, !h.Healthy, h.Speed
 	if h.Full {
 		s.filled = now
 	}

@@ -49,7 +49,7 @@ func (c *Core) hasSpace(b *meta.Broker) bool {
 const passEvery = 10_000
 
 // Successor returns the voter that should become the controller, because this broker is
-// unhealthy, drains while a disk is slow, or has a full disk. It returns 0 if there is no
+// unhealthy, drains while a disk is slow, or has a full or hung disk. It returns 0 if there is no
 // need or no such voter, and for a while after it has named one.
 func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img *meta.Image) (to meta.NodeID) {
 	if !c.leading || now < c.passAgain {
@@ -59,11 +59,16 @@ func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img 
 	brokers, full := img.Brokers(), c.seen[self].full
 	// A draining node is about to stop, and an election after that may need the slow node's vote.
 	leaving := own.Draining && hasSlowDisk(img)
-	if !full && !leaving && !c.unfit(img, &own, brokers) {
+	// With a hung disk, it could not store its own fencing, and the election would begin only after that attempt.
+	onlyHung := !full && !leaving && !c.unfit(img, &own, brokers)
+	if onlyHung && !c.seen[self].hung {
 		return 0
 	}
 	for _, b := range brokers {
 		if b.ID == self || b.Draining || !slices.Contains(voters, b.ID) || !c.hasSpace(&b) {
+			continue
+		}
+		if s := c.seen[b.ID]; onlyHung && (s.hung || s.speed.Disk.HighMs >= slowDiskMs || now-s.last > c.rules.DoubtMs) {
 			continue
 		}
 		if !c.unfit(img, &b, brokers) {

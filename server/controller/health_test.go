@@ -259,3 +259,28 @@ func TestSlowDiskStateEndsWhenTheDiskRecovers(t *testing.T) {
 		}
 	}
 }
+
+func TestControllerWithAHungDiskHandsOver(t *testing.T) {
+	for name, tc := range map[string]struct {
+		hung        []meta.NodeID
+		otherSyncMs int64
+		want        meta.NodeID
+	}{
+		"its own disk":         {hung: []meta.NodeID{3}, want: 1},
+		"another disk too":     {hung: []meta.NodeID{1, 3}, want: 2},
+		"all disks":            {hung: []meta.NodeID{1, 2, 3}},
+		"the others are slow":  {hung: []meta.NodeID{3}, otherSyncMs: 500},
+		"only another's hangs": {hung: []meta.NodeID{1}},
+	} {
+		f := newFleet(t)
+		f.nodes[1].syncMs, f.nodes[2].syncMs = tc.otherSyncMs, tc.otherSyncMs
+		f.run(5)
+		for _, id := range tc.hung {
+			b, _ := f.img.Broker(id)
+			f.core.Heard(f.now, Heartbeat{Broker: id, Epoch: b.Epoch, Reads: f.reads})
+		}
+		if to := f.core.Successor(f.now, 3, []meta.NodeID{1, 2, 3}, f.img); to != tc.want {
+			t.Errorf("%s: the successor is %d, want %d", name, to, tc.want)
+		}
+	}
+}
