@@ -38,7 +38,7 @@ func (st *stream) readBefore(deadline <-chan time.Time) (late bool, readErr, err
 	select {
 	case <-done:
 	case <-deadline:
-		if late, err = true, st.appendCompleteLines(); err != nil {
+		if late, err = true, st.appendCompleteLines(true); err != nil {
 			st.interrupt()
 		}
 		<-done
@@ -53,7 +53,7 @@ func (st *stream) readValidated() error {
 	var deadline <-chan time.Time
 	for late := false; ; {
 		if late || int64(st.end) > st.MaxPendingBytes {
-			if err := st.appendCompleteLines(); err != nil {
+			if err := st.appendCompleteLines(true); err != nil {
 				return err
 			}
 			st.shrink()

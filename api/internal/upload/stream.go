@@ -143,6 +143,7 @@ func (u *Upload) Stream(o StreamOptions) error {
 	var responding sync.WaitGroup
 	responding.Go(out.run)
 	err := st.readBody()
+	st.batcher.BodyEnded()
 	st.skipEvents()
 	if st.spool != nil {
 		st.spool.bodyEnded()
@@ -217,7 +218,7 @@ func (st *stream) readLines() error {
 		n, err := st.read()
 		st.end += n
 		if n > 0 {
-			if err := st.appendCompleteLines(); err != nil {
+			if err := st.appendCompleteLines(err == nil); err != nil {
 				return err
 			}
 		}
@@ -297,7 +298,11 @@ func (st *stream) grow() error {
 	return nil
 }
 
-func (st *stream) appendCompleteLines() error {
+// appendCompleteLines consumes the lines that have arrived. more is false if the body has ended with them.
+func (st *stream) appendCompleteLines(more bool) error {
+	if more && !hasLength(st.R) {
+		st.batcher.BodyContinues(st.Draining)
+	}
 	switch e := st.events; {
 	case e == nil:
 		return st.appendUntil(st.start + bytes.LastIndexByte(st.buf[st.start:st.end], '\n') + 1)

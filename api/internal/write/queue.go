@@ -26,7 +26,8 @@ type sendQueue struct {
 	w         *Writer
 	topic     string
 	partition int32
-	streaming bool // see Batcher
+	streaming bool         // see Batcher
+	endless   *endlessBody // nil unless the queue is a Batcher's
 
 	mu   sync.Mutex
 	open []*appendOp // sent or held, in order, until wait returns
@@ -58,6 +59,7 @@ type appendOp struct {
 	queue      *sendQueue // nil if it was rejected before it could be sent
 	send       sendFunc
 	idempotent bool           // see retryable
+	ownKey     bool           // a duplicate is the node's own earlier attempt
 	held       bool           // it is not sent yet, or must be sent again
 	retried    bool           // an earlier attempt has failed
 	pin        partition.Pin  // of the last attempt
@@ -141,7 +143,11 @@ func (q *sendQueue) canSend(leader *server.Leader) bool {
 func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
 	retry, err := q.attempt(ctx, op)
 	if retry && q.stopped == nil {
-		server.Retry(ctx, q.w.retryTimeout(err, op.idempotent), q.w.Broker.AwaitLeader, func() bool {
+		timeout := q.w.retryTimeout(err, op.idempotent)
+		if q.endless.holds() {
+			timeout = max(timeout, q.w.Timeout)
+		}
+		server.Retry(ctx, timeout, q.awaitRetry, func() bool {
 			q.mu.Lock()
 			q.hold(op, err)
 			q.mu.Unlock()
@@ -152,6 +158,7 @@ func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
 	if err != nil && op.unknownErr != nil && !errors.Is(err, partition.ErrOutcomeUnknown) {
 		err = fmt.Errorf("%w: a retry failed with: %v", op.unknownErr, err) // the earlier attempt may still be applied
 	}
+	q.endless.note(err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	op.err, op.held = err, false

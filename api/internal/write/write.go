@@ -7,7 +7,8 @@
 //   - One record goes straight to the broker, and Wait takes its result (single.go). PutKey
 //     adds the conditions of If-Match (key.go), and AppendToKey that of expect_key_offset (conditional.go).
 //   - Many records go through a Batcher, which builds record batches per partition
-//     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go).
+//     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go),
+//     as does each batch of an upload that may be endless (endless.go).
 //   - Record batches that the client has built are validated and sent as they are (raw.go).
 //   - A Transaction writes one batch per partition and commits them (transaction.go).
 //     Its digests tell a retry from another request with the same id (fingerprint.go).
