@@ -5254,6 +5254,11 @@ paths:
             the `--ops` listener.
           allowEmptyValue: true
           schema: {type: string}
+        - name: exclude
+          in: query
+          description: >-
+            Skip the check with this name. With `metadata`, a node stays ready while the cluster elects a controller.
+          schema: {type: string}
       responses:
         '200':
           description: The node is ready to serve requests.

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -24,9 +25,10 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, "ok\n")
 }
 
-// readyz reports whether the node can serve. ?verbose lists the checks.
+// readyz reports whether the node can serve. ?verbose lists the checks, and ?exclude skips one, as in Kubernetes.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
-	verbose := r.URL.Query().Has("verbose")
+	query := r.URL.Query()
+	verbose := query.Has("verbose")
 	if verbose && s.security != nil {
 		if err := s.authz.Admit(w, r, new(authz.OnCluster(auth.Describe))); err != nil {
 			problem.Write(w, r, err)
@@ -36,6 +38,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	var list strings.Builder
 	var failed []string
 	for _, c := range s.checks() {
+		if slices.Contains(query["exclude"], c.Name) {
+			list.WriteString("[+]" + c.Name + " excluded\n")
+			continue
+		}
 		if c.Err == nil {
 			list.WriteString("[+]" + c.Name + " ok\n")
 			continue

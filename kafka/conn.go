@@ -39,8 +39,9 @@ type conn struct {
 	writers sync.WaitGroup
 	failed  bool // a response failed, so later ones are dropped
 
-	redirects redirects // partitions redirected to a follower; used only by the writer goroutine
-	isolation isolation // how long this node has been cut off from the cluster; used only by the writer goroutine
+	redirects   redirects // partitions redirected to a follower; used only by the writer goroutine
+	isolation   isolation // how long this node has been cut off from the cluster; used only by the writer goroutine
+	firstLookup time.Time // see limitLookups; used only by the writer goroutine
 
 	pending   sync.WaitGroup // counts the calls that still need a response
 	throttled bool           // a quota has delayed the current request
@@ -78,6 +79,7 @@ func newConn(k *Listener, nc net.Conn, via server.Via) *conn {
 
 // run serves the connection until it closes.
 func (c *conn) run() {
+	defer c.k.ext.exclusion.AfterExcluded(c.closeExcluded)()
 	err := c.read()
 	c.recordEnd(err)
 	close(c.queue)

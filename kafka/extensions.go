@@ -12,13 +12,14 @@ import (
 // public interfaces would break existing implementations. A field is nil if the implementation lacks the method, so a
 // wrapper must forward these methods. extensions_test.go checks that the node's own types have them.
 type extensions struct {
-	configs    configChecker    // if nil, validate-only requests do not check that older nodes can read a config
-	rejections rejectionTracker // if nil, a producer's later batches can overtake a rejected one
-	tiers      tierLocator      // if nil, ListOffsets reports that no record is in tiered storage
-	scram      SCRAMAlterer     // if nil, a user's SCRAM credentials are changed one by one, not atomically
-	denials    auth.Auditor     // if nil, denials are not recorded
-	changes    changeAuditor    // if nil, changes of queues are not recorded
-	accounts   accountSource    // if nil, a queue's DeadLetterOwner does not record when its user was created
+	configs    configChecker     // if nil, validate-only requests do not check that older nodes can read a config
+	rejections rejectionTracker  // if nil, a producer's later batches can overtake a rejected one
+	tiers      tierLocator       // if nil, ListOffsets reports that no record is in tiered storage
+	scram      SCRAMAlterer      // if nil, a user's SCRAM credentials are changed one by one, not atomically
+	denials    auth.Auditor      // if nil, denials are not recorded
+	changes    changeAuditor     // if nil, changes of queues are not recorded
+	accounts   accountSource     // if nil, a queue's DeadLetterOwner does not record when its user was created
+	exclusion  exclusionReporter // never nil
 }
 
 type configChecker interface {
@@ -47,5 +48,9 @@ func extensionsOf(o *Options) (e extensions) {
 	e.denials, _ = o.Security.(auth.Auditor)
 	e.changes, _ = o.Security.(changeAuditor)
 	e.accounts, _ = o.Security.(accountSource)
+	e.exclusion = neverExcluded{}
+	if x, ok := o.Logs.(exclusionReporter); ok {
+		e.exclusion = x
+	}
 	return e
 }

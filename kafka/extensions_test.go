@@ -11,12 +11,13 @@ import (
 // a feature. The declarations below make it a compile error instead. *security.Service stands in for the node's
 // Security, which embeds it. SCRAMAlterer is checked in package node.
 var (
-	_ configChecker    = (*server.Broker)(nil)
-	_ rejectionTracker = (*server.LedLogs)(nil)
-	_ tierLocator      = (*server.LedLogs)(nil)
-	_ auth.Auditor     = (*security.Service)(nil)
-	_ changeAuditor    = (*security.Service)(nil)
-	_ accountSource    = (*security.Service)(nil)
-	_ retirableConn    = (*firstbyte.Conn)(nil)
-	_ partsWriter      = (*firstbyte.Conn)(nil)
+	_ configChecker     = (*server.Broker)(nil)
+	_ rejectionTracker  = (*server.LedLogs)(nil)
+	_ tierLocator       = (*server.LedLogs)(nil)
+	_ exclusionReporter = (*server.LedLogs)(nil)
+	_ auth.Auditor      = (*security.Service)(nil)
+	_ changeAuditor     = (*security.Service)(nil)
+	_ accountSource     = (*security.Service)(nil)
+	_ retirableConn     = (*firstbyte.Conn)(nil)
+	_ partsWriter       = (*firstbyte.Conn)(nil)
 )

@@ -447,6 +447,9 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetchResult, left int
 
 // readLeader reads a partition into r. It fails unless this node is the partition's leader.
 func (f *fetch) readLeader(ctx context.Context, topic string, p *fetchPart, r *fetchResult, left int) (err error) {
+	if f.k.ext.exclusion.LeaderInDoubt(topic, p.index) {
+		return server.ErrNoLeader
+	}
 	if p.lastEpoch >= 0 {
 		if r.diverging, r.code = diverging(f.k.logs.LeaderEpochEnd, topic, p); r.code != codeNone {
 			return nil

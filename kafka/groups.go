@@ -76,6 +76,7 @@ const findTimeout = allocateTimeout
 func (k *Listener) findCoordinator(ctx context.Context, call *call, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
+	call.frame.c.limitLookups(call.received)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	if req.Version >= 4 {
 		for _, key := range req.CoordinatorKeys {

@@ -16,6 +16,13 @@ const pageSize = 1000
 
 // metadata handles Metadata. It returns the brokers, and either the requested topics or all topics.
 func (k *Listener) metadata(ctx context.Context, call *call, req *kmsg.MetadataRequest) kmsg.Response {
+	resp := k.currentMetadata(ctx, call, req)
+	call.frame.c.withdrawLeaders(resp)
+	call.frame.c.limitLookups(call.received)
+	return resp
+}
+
+func (k *Listener) currentMetadata(ctx context.Context, call *call, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
 	noListenerCode := codeListenerNotFound
 	if req.Version < 6 { // older clients do not know LISTENER_NOT_FOUND

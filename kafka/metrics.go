@@ -43,7 +43,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Help: "Kafka requests and responses that had to wait because their memory limit was reached.",
 		}),
 	}
-	for _, reason := range [...]string{"protocol", "slow_reader", "dawdling", "idle"} {
+	for _, reason := range [...]string{"protocol", "slow_reader", "dawdling", "idle", "cut_off"} {
 		m.closed.WithLabelValues(reason) // export 0 from the start, so that the first increase is visible
 	}
 	if r != nil {

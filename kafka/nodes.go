@@ -117,7 +117,7 @@ func (k *Listener) leaderFor(topic string, p int32, code int16) leader {
 		return none
 	}
 	info, err := k.broker.PartitionState(topic, p)
-	if err != nil || info.Leader == 0 {
+	if err != nil || info.Leader == 0 || k.ext.exclusion.Excluded() { // a client that gets a hint asks no other node
 		return none
 	}
 	return leader{id: info.Leader, epoch: info.LeaderEpoch}

@@ -357,6 +357,10 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		f.fail(ctx, r, denied)
 		return
 	}
+	if f.k.ext.exclusion.LeaderInDoubt(t.Name, r.index) {
+		f.fail(ctx, r, shareErrorf(codeNotLeader, "this node is cut off from the cluster"))
+		return
+	}
 	room := min(f.maxBytes, int(f.reserved)) - f.bytes
 	if room <= 0 || f.full() || f.session.isClosed() {
 		f.waitAtMost(0)

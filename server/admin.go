@@ -274,7 +274,7 @@ func (b *Broker) Racks() (r RackReport) { return b.nodes.Racks() }
 // Epoch returns this process's broker epoch, or 0 before it has registered.
 func (b *Broker) Epoch() uint64 { return b.nodes.Epoch() }
 
-// CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
+// CutOff reports whether this node has lost contact with the cluster, and not merely waits for a new controller.
 func (b *Broker) CutOff() bool { return b.nodes.CutOff() }
 
 // Silent reports whether a node that is not fenced has stopped responding to this one.

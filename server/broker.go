@@ -56,6 +56,7 @@ type Broker struct {
 	keyUses     singleflight.Group // see storeKeyUse
 	sharedBytes atomic.Int64       // in the shared reads of all watches
 	isolated    wake.Broadcast     // see wakeIsolatedWatches
+	exclusions  exclusions
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -93,6 +94,7 @@ func New(o Options) *Broker {
 		drained: drained, drain: drain, draining: drained.Done(), canceled: canceled,
 		awaitedByMirror: func(string) string { return "" },
 	}
+	b.exclusions.renew()
 	b.local = &Local{b: b}
 	b.meta = metalog.New(&b.o)
 	b.nodes = nodes.New(drained, &b.o, b.meta)
@@ -138,6 +140,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	b.entries.Start()
 	b.wg.Go(func() { retry.Every(b.ctx, b.o.Tuning.OrphanInterval, func() { b.AbortOrphans(b.ctx) }) })
 	b.wg.Go(func() { retry.Every(b.ctx, watchInterval, b.wakeIsolatedWatches) })
+	b.wg.Go(func() { retry.Every(b.ctx, exclusionInterval, b.checkExclusion) })
 	b.wg.Go(b.nodes.KeepRegistered)
 	b.wg.Go(b.nodes.KeepRackPublished)
 	b.wg.Go(func() { b.topicMeta.RunOriginReview(b.ctx, b.cache.DescribeAll) })

@@ -23,7 +23,7 @@
 //	read*.go           reads, watching for changes, and lookups by offset, time and key
 //	trim.go            deleting records on all replicas
 //	transaction_*.go   checking batches and open transactions with the coordinators
-//	leader*.go         finding and confirming leaders; failover; LedLogs
+//	leader*.go         finding and confirming leaders; failover; a leader that is cut off; LedLogs
 //	forward_*.go       requests to other nodes (client) and from them (server)
 //
 // # Parts

@@ -161,6 +161,9 @@ func (b *Broker) beginRecord(ctx context.Context, e *hosted.TopicEntry, part *ho
 func (b *Broker) stageRecord(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r *partition.RecordAppend,
 ) (*replica.Replica, *replica.Pending, error) {
 	topic, p := e.Topic.Name, part.Number
+	if b.mayBeReplaced(part) {
+		return nil, nil, fmt.Errorf("append %s/%d: %w", topic, p, errExcludedLeader)
+	}
 	if r.Timestamp != partition.WithoutTimestamp {
 		if err := b.replicas.CheckTimes(&e.Values, record.Times{First: r.Timestamp, Last: r.Timestamp}); err != nil {
 			return nil, nil, err
@@ -239,6 +242,9 @@ func (b *Broker) beginBatch(ctx context.Context, e *hosted.TopicEntry, part *hos
 func (b *Broker) stageBatch(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.BatchAppend,
 ) (*replica.Replica, *replica.Pending, error) {
 	topic, p := e.Topic.Name, part.Number
+	if b.mayBeReplaced(part) {
+		return nil, nil, fmt.Errorf("append %s/%d: %w", topic, p, errExcludedLeader)
+	}
 	// The node that received the batch checked each record; the header has only the highest time.
 	newest := record.Times{First: r.Header.MaxTimestamp, Last: r.Header.MaxTimestamp}
 	if err := b.replicas.CheckTimes(&e.Values, newest); err != nil {

@@ -40,6 +40,9 @@ func (b *Broker) checkNotReplaced(ctx context.Context, e *hosted.TopicEntry, par
 		if err != nil {
 			return nil // the read reports that this node does not lead
 		}
+		if b.nodes.KnownFenced() && len(nodes) > 0 {
+			return unconfirmedError(e, part, nodes[0])
+		}
 		if i := slices.IndexFunc(nodes, b.nodes.Silent); i >= 0 {
 			return unconfirmedError(e, part, nodes[i])
 		}

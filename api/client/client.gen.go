@@ -5256,6 +5256,9 @@ type RegistryFailure = RegistryError
 type ReadyzParams struct {
 	// Verbose List each check. If security is enforced, this requires the Describe permission on the cluster, except on the `--ops` listener.
 	Verbose *string `form:"verbose,omitempty" json:"verbose,omitempty"`
+
+	// Exclude Skip the check with this name. With `metadata`, a node stays ready while the cluster elects a controller.
+	Exclude *string `form:"exclude,omitempty" json:"exclude,omitempty"`
 }
 
 // DeleteACLsParams defines parameters for DeleteACLs.
@@ -9731,6 +9734,18 @@ func NewReadyzRequest(server string, params *ReadyzParams) (*http.Request, error
 		if params.Verbose != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "verbose", *params.Verbose, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Exclude != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "exclude", *params.Exclude, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {

@@ -14,6 +14,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,6 +73,7 @@ type Options struct {
 // Cluster connects a node with its peers.
 type Cluster struct {
 	o          Options
+	rules      controller.Rules
 	controller *controller.Controller
 	ctx        context.Context // ends with Close
 	stop       context.CancelFunc
@@ -87,9 +89,13 @@ type Cluster struct {
 	lag   atomic.Pointer[metadataLag] // nil: none
 	// firstBeat is when the first heartbeat was due; nil: not yet.
 	firstBeat atomic.Pointer[time.Time]
+	// resumed is when this process last continued after a pause; nil: never. The responses that it
+	// reads then may be from before the pause.
+	resumed atomic.Pointer[time.Time]
 
 	reach         atomic.Pointer[map[int32]reach] // by node; see reached
 	disconnection disconnection
+	exclusion     exclusion
 	meter         meter
 
 	mu       sync.Mutex
@@ -119,7 +125,7 @@ func New(o Options) *Cluster {
 		o.Staging = new(sync.RWMutex)
 	}
 	c := &Cluster{
-		o: o, meter: meter{began: time.Now()}, callers: map[callKey]*peer.Caller{},
+		o: o, rules: cmp.Or(o.Rules, controller.DefaultRules()), meter: meter{began: time.Now()}, callers: map[callKey]*peer.Caller{},
 		fetchers: map[int32]*fetcher{}, leaders: map[plog.ID]int32{},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -147,7 +153,7 @@ func (c *Cluster) Serve(local Local, groups forward.Groups) {
 		c.ended("replication", conn, c.followers.Serve(ctx, conn, conn.Remote().Node, local))
 	})
 	c.o.Endpoint.Handle(wire.ClassHeartbeat, func(ctx context.Context, conn *wire.Conn) {
-		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata}))
+		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata, conn.Remote().Node}))
 		c.controller.Hungup(ctx, conn.Remote().Node)
 	})
 }

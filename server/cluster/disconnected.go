@@ -38,7 +38,7 @@ func (d *disconnection) note(found bool) {
 // Disconnected returns ErrDisconnected if clients should use other nodes. A fault of one node
 // makes only that node report it.
 func (c *Cluster) Disconnected() error {
-	if c.disconnection.reported.Load() {
+	if c.disconnection.reported.Load() || c.Excluded() {
 		return ErrDisconnected
 	}
 	return nil

@@ -28,7 +28,12 @@ const methodBeat peer.Method = 1
 func (c *Cluster) beat(ctx context.Context) {
 	t := time.NewTicker(beatEvery)
 	defer t.Stop()
-	for {
+	for last := time.Now(); ; {
+		now := time.Now()
+		if now.Sub(last) > 2*beatEvery {
+			c.resumed.Store(&now)
+		}
+		last = now
 		if epoch := c.o.Epoch(); epoch != 0 {
 			c.tell(ctx, controller.Heartbeat{
 				Broker: meta.NodeID(c.o.Node), Epoch: epoch, Healthy: c.o.Healthy() && !c.metadataStuck(), Reads: meta.CommandVersion(),
@@ -85,9 +90,11 @@ func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 		defer cancel()
 		answered := make(chan struct{})
 		c.answered = answered
+		sent := time.Now()
 		c.caller(to, wire.ClassHeartbeat).Go(ctx, methodBeat, encodeBeat(h), func(response []byte, err error) {
 			if err == nil {
-				c.noteAccepted(decodeApplied(response))
+				c.noteAccepted(decodeApplied(response), sent)
+				c.noteFenced(response)
 			}
 			close(answered)
 		})
@@ -120,25 +127,30 @@ func (c *Cluster) metadataStuck() bool {
 
 // noteAccepted takes the index that the controller had applied when it accepted a heartbeat. The
 // heartbeat counts once this node has applied it too, because it may contain a change of leader.
-func (c *Cluster) noteAccepted(index uint64) {
+// It counts from when it was sent, because the response may have waited for a paused process.
+func (c *Cluster) noteAccepted(index uint64, sent time.Time) {
 	now, applied := time.Now(), c.o.Metadata.Status().Applied
 	switch lag := c.lag.Load(); {
 	case applied >= index:
-		c.heard.Store(&now)
+		c.heard.Store(&sent)
 		c.lag.Store(nil)
 	case lag == nil:
-		c.lag.Store(&metadataLag{index, now, applied, now})
+		c.lag.Store(&metadataLag{index, sent, applied, now})
 	case applied >= lag.index:
 		c.heard.Store(&lag.since)
-		c.lag.Store(&metadataLag{index, now, applied, now})
+		c.lag.Store(&metadataLag{index, sent, applied, now})
 	case applied != lag.applied:
 		c.lag.Store(&metadataLag{lag.index, lag.since, applied, now})
 	}
 }
 
+// The response to a heartbeat or an echo is the index that the receiver has applied, and then one byte
+// that is 1 if the sender is fenced there.
+const appliedSize = 8
+
 // decodeApplied reads the response to a heartbeat, which is empty in earlier releases.
 func decodeApplied(response []byte) uint64 {
-	if len(response) < 8 {
+	if len(response) < appliedSize {
 		return 0
 	}
 	return binary.BigEndian.Uint64(response)
@@ -150,7 +162,7 @@ const isolatedAfter = 2 * time.Second
 // Isolated reports whether no controller has accepted a recent heartbeat. The metadata of such a
 // node may be stale. Raft's status does not show this on a learner, which never forgets its leader.
 // One that has just registered is not isolated: it has applied the metadata up to its registration.
-func (c *Cluster) Isolated() bool { return c.IsolatedFor() > isolatedAfter }
+func (c *Cluster) Isolated() bool { return c.IsolatedFor() > isolatedAfter || c.Excluded() }
 
 // IsolatedFor returns for how long no controller has accepted this node's heartbeats.
 func (c *Cluster) IsolatedFor() time.Duration {
@@ -199,20 +211,26 @@ func decodeBeat(b []byte) (h controller.Heartbeat, ok bool) {
 type listener struct {
 	controller *controller.Controller
 	metadata   controller.Metadata
+	sender     meta.NodeID
 }
 
 // Begin implements peer.Handler.
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
 	if m == methodEcho {
-		reply(nil, false)
+		reply(l.response(), false)
 		return nil
 	}
 	h, ok := decodeBeat(payload)
 	accepted := m == methodBeat && ok && l.controller.Heard(h)
 	// A node takes an accepted heartbeat as proof that its metadata is current.
-	status := l.metadata.Status()
-	reply(binary.BigEndian.AppendUint64(nil, status.Applied), !accepted || status.Unconfirmed())
+	reply(l.response(), !accepted || l.metadata.Status().Unconfirmed())
 	return nil
+}
+
+func (l *listener) response() []byte {
+	var sender meta.Broker
+	l.metadata.View(func(img *meta.Image) { sender, _ = img.Broker(l.sender) })
+	return append(binary.BigEndian.AppendUint64(nil, l.metadata.Status().Applied), bit(sender.Fenced))
 }
 
 const (

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/wire"
@@ -28,8 +30,10 @@ type reach struct {
 	quiet    int    // checks since the last response
 	hanging  int    // checks since the last response, or since a ping failed immediately
 
-	ping     chan struct{} // closed when the ping has ended; nil: none is in flight
-	pingSlow bool          // it has outlasted a check
+	ping     chan error // receives the result of the ping; nil: none is in flight
+	pingSlow bool       // it has outlasted a check
+	refused  bool       // the last ping found no process at the node's address
+	silent   bool       // see Silent
 }
 
 // responded reports whether the node has responded since the last check.
@@ -39,10 +43,11 @@ func (r *reach) check() {
 	r.quiet++
 	r.hanging++
 	if r.responded() {
-		r.received, r.quiet, r.hanging = r.caller.Received(), 0, 0
+		r.received, r.quiet, r.hanging, r.refused = r.caller.Received(), 0, 0, false
 	}
 	select {
-	case <-r.ping:
+	case err := <-r.ping:
+		r.refused = errors.Is(err, syscall.ECONNREFUSED)
 		if r.ping = nil; !r.pingSlow {
 			r.hanging = 0
 		}
@@ -72,17 +77,26 @@ func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {
 		if r.hanging > 0 && r.hanging%silentChecks == 0 {
 			stuck = append(stuck, r.caller)
 		} else if r.ping == nil && r.quiet >= pingChecks {
-			ended := make(chan struct{})
+			ended := make(chan error, 1)
 			r.ping, r.pingSlow = ended, false
-			pings.Go(func() {
-				defer close(ended)
-				_ = c.Leader(n.ID).Visible(ctx, 0) // every release serves it, and any response counts
-			})
+			pings.Go(func() { ended <- c.Leader(n.ID).Visible(ctx, 0) }) // every release serves it, and any response counts
 		}
 		now[n.ID] = r
 	}
 	c.disconnection.note(c.looksDisconnected(nodes, now))
+	fenced, excluded := c.findExclusion(now)
+	for id, r := range now {
+		// An excluded node would not learn of a failover, so it does not wait for one.
+		lost := excluded && r.quiet >= unreachableChecks && !r.refused
+		if lost && !r.silent {
+			stuck = append(stuck, r.caller)
+		}
+		r.silent = lost || r.hanging >= silentChecks
+		now[id] = r
+	}
 	c.reach.Store(&now) // first, so that the calls that fail next are not retried
+	c.exclusion.fenced.Store(fenced)
+	c.exclusion.excluded.Store(excluded)
 	for _, caller := range stuck {
 		caller.Disconnect()
 	}
@@ -96,9 +110,9 @@ func (c *Cluster) reached() map[int32]reach {
 	return nil
 }
 
-// Silent reports whether calls to a node that is not fenced have been timing out for five seconds.
-// Another call would only wait too. A node that refuses connections is not silent.
+// Silent reports whether calls to a node that is not fenced have been timing out for five seconds,
+// or for two if this node is Excluded. Another call would only wait too. A node that refuses connections is not silent.
 func (c *Cluster) Silent(node int32) bool {
 	r := c.reached()[node]
-	return r.hanging >= silentChecks && !r.responded()
+	return r.silent && !r.responded()
 }

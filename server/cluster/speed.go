@@ -86,7 +86,8 @@ func (c *Cluster) echo(ctx context.Context, node int32) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, echoTimeout)
 	defer cancel()
-	_, err := c.caller(node, wire.ClassHeartbeat).Call(ctx, methodEcho, nil)
+	response, err := c.caller(node, wire.ClassHeartbeat).Call(ctx, methodEcho, nil)
+	c.noteFenced(response)
 	var rejected *peer.Refusal
 	c.meter.with(func(_ *controller.Meter, now int64) { probe.End(now, err == nil || errors.As(err, &rejected)) })
 }

@@ -339,7 +339,8 @@ func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) 
 	case partition.AcksNone:
 		p.done = closedChan
 	case partition.AcksLeader:
-		p.gate, p.done = g, g.flushedCh()
+		p.gate, p.ack = g, g.awaitLeaderAck(res.LastOffset-res.Offset+1)
+		p.done = p.ack.done
 	default:
 		p.gate, p.atCommit, p.done = g, true, g.committedCh()
 	}

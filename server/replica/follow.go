@@ -255,6 +255,7 @@ func (r *Replica) finishRepair(cut func(context.Context) error) error {
 		r.st.Adopt(d.st)
 		r.replaceWindow(d.files)
 		r.st.Truncated(r.log.EndOffset())
+		r.reportDiscardedAcks()
 		r.st.SetLogStart(r.log.StartOffset())
 		r.st.Flushed(r.log.FlushedOffset()) // the store does not call Flushed for a log that was reset
 		r.snap.saved, r.snap.bytesSince = d.saved, d.bytesSince

@@ -131,14 +131,18 @@ func (r *Replica) WaitsFor(node int32) bool {
 	return r.st.WaitsFor(node)
 }
 
-// Tick proposes an ISR change if one is due. Call it about once a second if there are followers.
+// Tick proposes an ISR change if one is due, and sends the acknowledgments that have waited for Options.Leased. Call
+// it about once a second if there are followers.
 func (r *Replica) Tick() {
 	now := r.elapsedMs()
+	var acknowledged wakeups
 	r.updateProposal(func() bool {
 		r.propose(now)
 		r.holdPurge(now)
+		acknowledged = r.acknowledgeSynced()
 		return r.st.AwaitEvicted(now)
 	})
+	acknowledged.wake()
 }
 
 // SetFullNodes sets the nodes whose disks are full. Such a follower leaves the ISR soon after it begins to

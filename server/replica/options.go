@@ -72,6 +72,11 @@ type Options struct {
 	OnProposal func(*partition.Proposal)
 	// Evictions returns the nodes to keep out of the ISR, under the same conditions. Nil means none.
 	Evictions func() partition.Evictions
+	// Leased reports whether no other leader can have been elected, under the same conditions. While it returns
+	// false, acks=leader waits for the commit, or for a Tick after it returns true again. Nil means always.
+	Leased func() bool
+	// OnDiscarded receives the number of acknowledged records that a truncation has removed, under the same conditions.
+	OnDiscarded func(records int64)
 	// Go starts fn, a background snapshot, and must not block. fn may wait until the high watermark reaches the
 	// log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
@@ -111,6 +116,12 @@ func (o *Options) setDefaults() {
 	}
 	if o.OnProposal == nil {
 		o.OnProposal = func(*partition.Proposal) {}
+	}
+	if o.Leased == nil {
+		o.Leased = func() bool { return true }
+	}
+	if o.OnDiscarded == nil {
+		o.OnDiscarded = func(int64) {}
 	}
 	if o.Remote == nil {
 		o.Remote = noStore{}

@@ -36,6 +36,7 @@ func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 	r.rate.add(bytes, c.End.Sub(c.Start))
 	advanced := r.st.Flushed(end)
 	woken = append(woken, r.afterAdvance(advanced)...)
+	woken = append(woken, r.acknowledgeSynced()...)
 	r.snapshotIfDue()
 	follows := r.st.Role() != partition.RoleLeader
 	r.mu.Unlock()
@@ -65,6 +66,7 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	}
 	r.st.SetLogStart(r.log.StartOffset())
 	r.updateRetentionLimit()
+	r.forgetCommittedAcks()
 	r.snapshotIfDue() // batches that Open replayed need a snapshot too, even if nothing more is appended
 	if r.batchHeld() {
 		r.releaseBatch()

@@ -15,10 +15,11 @@ import (
 // safe for concurrent use.
 type Pending struct {
 	res      partition.Appended
-	err      error // if not nil, the result instead of res
-	gate     *gate // nil if the result was known immediately
-	atCommit bool  // done waits for the commit, and not only for the local sync
-	appended bool  // the request appended records; false for a duplicate or a rejection
+	err      error      // if not nil, the result instead of res
+	gate     *gate      // nil if the result was known immediately
+	ack      *leaderAck // set for acks=leader
+	atCommit bool       // done waits for the commit, and not only for the local sync
+	appended bool       // the request appended records; false for a duplicate or a rejection
 	// relayed means that another node provides the result: res and err are unset until done is closed.
 	relayed    bool
 	resolvedAt time.Time // of a relayed result
@@ -80,7 +81,10 @@ func (p *Pending) result() (partition.Appended, error) {
 }
 
 func (p *Pending) failure() error {
-	if p.atCommit {
+	switch {
+	case p.ack != nil:
+		return p.ack.err
+	case p.atCommit:
 		return p.gate.commitErr
 	}
 	return p.gate.flushErr
@@ -101,6 +105,8 @@ func (p *Pending) DoneAt() time.Time {
 	switch {
 	case p.gate == nil:
 		return p.resolvedAt
+	case p.ack != nil:
+		return p.ack.at
 	case p.atCommit:
 		return p.gate.committedAt
 	}
@@ -144,6 +150,7 @@ type gate struct {
 	flushErr, commitErr    error
 	cycle                  *partition.Cycle // the commit cycle that synced end
 	isFlushed              bool
+	ack                    *leaderAck // nil unless a request has acks=leader
 }
 
 func (g *gate) flushedCh() chan struct{} {
@@ -184,6 +191,8 @@ func (w *wakeups) add(ch chan struct{}) {
 type gates struct {
 	q      []*gate
 	synced int
+	// unacknowledged is set if requests with acks=leader may wait at the synced gates.
+	unacknowledged bool
 }
 
 // push adds the gate of a batch that was appended at the log's end.
@@ -200,8 +209,8 @@ func (x *gates) at(offset int64) *gate {
 	return g
 }
 
-// flush marks the gates up to end as synced, and removes those at which no request waits for the high
-// watermark. It returns the size of the synced batches and the waiters to wake.
+// flush marks the gates up to end as synced, and removes those at which no request waits for
+// more than that. It returns the size of the synced batches and the waiters to wake.
 func (x *gates) flush(end int64, cycle *partition.Cycle, now time.Time) (bytes int64, woken wakeups) {
 	i, kept := x.synced, x.synced
 	for ; i < len(x.q) && x.q[i].end <= end; i++ {
@@ -209,7 +218,8 @@ func (x *gates) flush(end int64, cycle *partition.Cycle, now time.Time) (bytes i
 		g.cycle, g.isFlushed, g.flushedAt = cycle, true, now
 		bytes += g.bytes
 		woken.add(g.flushed)
-		if g.committed != nil {
+		x.unacknowledged = x.unacknowledged || g.awaitsAck()
+		if g.committed != nil || g.awaitsAck() {
 			x.q[kept] = g
 			kept++
 		}
@@ -225,6 +235,7 @@ func (x *gates) commit(hw int64, now time.Time) (woken wakeups) {
 	for ; n < len(x.q) && x.q[n].end <= hw; n++ {
 		x.q[n].committedAt = now
 		woken.add(x.q[n].committed)
+		woken.add(x.q[n].settleAck(nil, now))
 	}
 	x.q = slices.Delete(x.q, 0, n)
 	x.synced = max(0, x.synced-n)
@@ -247,5 +258,6 @@ func (g *gate) fail(err error, now time.Time) (woken wakeups) {
 	}
 	g.commitErr, g.committedAt = err, now
 	woken.add(g.committed)
+	woken.add(g.settleAck(err, now))
 	return woken
 }

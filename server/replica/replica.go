@@ -56,6 +56,9 @@ type Replica struct {
 	// unconfirmedState is set if the state is of records that no leader could compare with its own; see emptyLog.
 	unconfirmedState bool
 
+	// uncommittedAcks has the records above the high watermark that this process has acknowledged, in order.
+	uncommittedAcks []offsetRange
+
 	reported  leaderOffsets         // the offsets that the leader last reported, for follower reads
 	repairing bool                  // a follower's log is being truncated or reset
 	deferred  *partition.Leadership // metadata that arrived while repairing was set, to be applied afterward

@@ -37,6 +37,8 @@ func (m *Metrics) clusterMetrics() {
 	m.ReplicaReceived = newCounter("chronik_replication_received_bytes_total", "Bytes of batches received from leaders.")
 	m.Diverged = newCounter("chronik_replication_truncations_total",
 		"Times that a follower truncated its log after comparing epochs with its leader.")
+	m.Discarded = newCounter("chronik_replication_discarded_records_total",
+		"Records that this node acknowledged with acks=leader, and then discarded because the next leader did not have them.")
 	m.ControllerTerms = newCounter("chronik_controller_terms_total", "Times that this node became the controller.")
 	m.Fenced = newCounterVec("chronik_brokers_fenced_total",
 		"Nodes that this node fenced as controller, by cause: silent (no heartbeat) or refused (connection refused).",

@@ -46,6 +46,8 @@ type Metrics struct {
 	// Diverged counts the times that a follower cut its log to agree with its
 	// leader's.
 	Diverged prometheus.Counter
+	// Discarded counts the acknowledged records that those truncations removed.
+	Discarded prometheus.Counter
 
 	// ControllerTerms counts how often this node became the controller; Fenced
 	// the brokers that it took for dead, by cause: "silent", "refused".
@@ -115,7 +117,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	r.MustRegister(m.Records, m.Bytes, m.Read, m.Rejected, m.cycleBytes, m.cycleBatches, m.cycleTime,
 		m.syncDirect, m.syncJournal, m.backlog, m.journal, m.retained, m.compacted, m.scrubbed, m.corrupt, m.checkpoint,
 		m.Elected.Failover, m.Elected.Handover, m.ISRShrunk, m.ISRGrown, m.ReplicaSent, m.ReplicaReceived, m.Diverged,
-		m.ControllerTerms, m.Fenced, m.Probe, m.Spans.Delivered, m.Spans.Lost, m.FollowerRead, m.ForwardedRead)
+		m.Discarded, m.ControllerTerms, m.Fenced, m.Probe, m.Spans.Delivered, m.Spans.Lost, m.FollowerRead, m.ForwardedRead)
 	r.MustRegister(m.metadata.round, m.metadata.propose, m.metadata.failed, m.metadata.snapshots)
 	return m
 }

@@ -354,3 +354,22 @@ func (j *httpBroker) CheckConfigChanges(ctx context.Context, changes map[string]
 	}
 	return nil
 }
+
+// The state of the node's contact with the cluster needs no permission.
+
+func (j *kafkaLogs) Excluded() bool {
+	l, ok := j.Logs.(*server.LedLogs)
+	return ok && l.Excluded()
+}
+
+func (j *kafkaLogs) LeaderInDoubt(topic string, p int32) bool {
+	l, ok := j.Logs.(*server.LedLogs)
+	return ok && l.LeaderInDoubt(topic, p)
+}
+
+func (j *kafkaLogs) AfterExcluded(f func()) (stop func() bool) {
+	if l, ok := j.Logs.(*server.LedLogs); ok {
+		return l.AfterExcluded(f)
+	}
+	return func() bool { return false }
+}

@@ -71,6 +71,8 @@ type Options struct {
 type Mutation struct {
 	// Unconfirmed lets a leader skip the check that no other leader has been elected.
 	Unconfirmed bool
+	// AcknowledgesWithoutLease lets a leader acknowledge acks=leader and accept appends while it is cut off.
+	AcknowledgesWithoutLease bool
 	// OldAssignment deletes a replica based on this node's metadata, which may be stale.
 	OldAssignment bool
 	// KeepsRemoteRecords trims only the disks of a tiered partition.

@@ -64,6 +64,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
 		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
+		Leased: h.nodes.Leased, OnDiscarded: func(records int64) { h.o.Metrics.Discarded.Add(float64(records)) },
 		OnExpiring: func() error { return h.noteExpiring(id.Topic) },
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,

@@ -83,9 +83,9 @@ func (ns *Set) CallUntilDone(
 }
 
 // AwaitLeader waits briefly before a request that failed with LeaderMoved is retried. It returns false if the caller
-// should give up, because ctx is done or the node is shutting down.
+// should give up, because ctx is done, or the node is shutting down or Excluded.
 func (ns *Set) AwaitLeader(ctx context.Context) bool {
-	return ns.drained.Err() == nil && ns.meta.AwaitChange(ctx)
+	return ns.drained.Err() == nil && ns.meta.AwaitChange(ctx) && !ns.Excluded()
 }
 
 // AwaitAllNodes waits until the cache of every live node reflects the metadata log up to index, so that a new topic
@@ -110,15 +110,35 @@ type Connectivity interface {
 	Isolated() bool
 	IsolatedFor() time.Duration
 	Silent(domain.NodeID) bool
+	Reachable(domain.NodeID) bool
+	Leased() bool
+	Excluded() bool
+	KnownFenced() bool
 }
+
+// Leased reports whether the controller cannot have fenced this node yet.
+func (ns *Set) Leased() bool {
+	return ns.reach == nil || ns.reach.Leased() || ns.o.Mutation.AcknowledgesWithoutLease
+}
+
+// Excluded reports whether the cluster may have continued without this node.
+func (ns *Set) Excluded() bool {
+	return ns.reach != nil && ns.reach.Excluded() && !ns.o.Mutation.AcknowledgesWithoutLease
+}
+
+// KnownFenced reports whether this node is Excluded because another node has seen it fenced.
+func (ns *Set) KnownFenced() bool { return ns.Excluded() && ns.reach.KnownFenced() }
+
+// Reachable reports whether a node has responded recently.
+func (ns *Set) Reachable(node domain.NodeID) bool { return ns.reach == nil || ns.reach.Reachable(node) }
 
 // Isolated reports whether this node has lost contact with the controller.
 func (ns *Set) Isolated() bool {
 	return ns.reach != nil && ns.reach.Isolated() || ns.meta.Status().Leader == 0
 }
 
-// CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
-func (ns *Set) CutOff() bool { return ns.IsolatedFor() >= domain.FailoverTime }
+// CutOff reports whether this node is Excluded, or has been isolated for longer than a failover of the controller takes.
+func (ns *Set) CutOff() bool { return ns.IsolatedFor() >= domain.FailoverTime || ns.Excluded() }
 
 // IsolatedFor returns how long ago this node lost contact with the controller, or 0.
 func (ns *Set) IsolatedFor() time.Duration {
