@@ -19,7 +19,7 @@
 //	leases_test.go      keys that expire, and their model
 //	missed_test.go      a group that trims overtake, and its model
 //	keyreads_test.go    compares key reads and key streams with scans, and damages index files
-//	faults_test.go      the table of faults; those of the network are in cuts_test.go,
+//	faults_test.go      the table of faults; those of the network are in cuts_test.go and replaced_test.go,
 //	                    those of disks in disks_test.go, and that of the controller in controller_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;
 //	                    promotion_test.go and rewrite_test.go end the mirroring, and

@@ -27,6 +27,7 @@ func faults() map[string]fault {
 		"pause-two":     pauseNodes(2, 500, 2500),
 		"stutter":       stutter,
 		"isolate":       isolate,
+		"replaced":      replaceLeader,
 		"one-way":       cutOneWay,
 		"slow-move":     slowMove,
 		"clock-jump":    clockJump,

@@ -59,6 +59,9 @@ func mutations() map[string]mutation {
 
 		"hands-over-no-locks": {Mutation: queue.Mutation{HandsOverNoLocks: true}, operations: "queue", faults: rollingRestartFault, violation: "started twice"},
 		"unstored-locks":      {Mutation: queue.Mutation{UnstoredLocks: true}, operations: "queue", faults: lateCrashFault, violation: "started twice"},
+		"acknowledges-without-lease": {
+			broker: server.Mutation{AcknowledgesWithoutLease: true}, operations: "append", faults: "replaced", violation: "acknowledged by a replaced leader",
+		},
 
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
