@@ -128,7 +128,9 @@ func TestRetryForLimitsAWriteToNodesThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts, keys, began := map[string]bool{}, map[string]bool{}, time.Now()
 		app := mockApp(t, AppOptions{RetryFor: 4 * time.Second}, func(r *http.Request) (*http.Response, error) {
-			hosts[r.URL.Host], keys[r.Header.Get("Idempotency-Key")] = true, true
+			if r.Method == http.MethodPost { // The others are checks of the nodes.
+				hosts[r.URL.Host], keys[r.Header.Get("Idempotency-Key")] = true, true
+			}
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})

@@ -21,8 +21,13 @@
 //   - [Client.Call] sends any JSON operation that has no method of its own.
 //
 // An error response is returned as a [*Problem], which says whether a retry may succeed and whether anything was
-// applied. Only [Client.Ack] retries it. Other methods try the next address only when a node refuses the connection.
-// [App.Retry] and [Retrier] add retries to them.
+// applied. Only [Client.Ack] retries it. Other methods try the next address only when a node refuses the connection, or
+// is down and the request is safe to repeat. [App.Retry] and [Retrier] add retries to them.
+//
+// # Silent nodes
+//
+// A client with several addresses checks the readiness of a node every second while a request waits for it. If two checks
+// fail and another node confirms that the node is down, all requests to it end, and new requests go to the other node.
 package client
 
 import (
@@ -183,7 +188,7 @@ func (c *Client) request(
 // do sends a request; an answer of 400 or more is a *Problem and its body is
 // consumed.
 func (c *Client) do(req *http.Request) (*http.Response, error) {
-	resp, err := c.http.Do(req)
+	resp, err := c.send(origin(req), req)
 	if err != nil {
 		if resp, err = c.elsewhere(req, err); err != nil {
 			return nil, err

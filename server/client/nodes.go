@@ -34,12 +34,13 @@ type nodes struct {
 	given   []*url.URL
 	told    []*url.URL
 	now     *url.URL
-	cluster string // its id; empty until a node has told it
+	cluster string            // its id; empty until a node has told it
+	watches map[string]*watch // by address
 }
 
 // parseNodes reads addresses with commas between them.
 func parseNodes(server string) (*nodes, error) {
-	n := new(nodes)
+	n := &nodes{watches: map[string]*watch{}}
 	addresses := textinput.List(server)
 	if len(addresses) == 0 {
 		addresses = []string{""} // for its error
@@ -78,14 +79,34 @@ func (n *nodes) current() *url.URL {
 	return n.now
 }
 
-// others are the addresses behind the present one, in turn; that one is the
-// last.
+// several reports whether the client knows more than one address.
+func (n *nodes) several() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.given)+len(n.told) > 1
+}
+
+// belongs reports whether a description is of the client's cluster, as far as that is known.
+func (n *nodes) belongs(c Cluster) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cluster == "" || n.cluster == c.ClusterID
+}
+
+// others returns all addresses in the order in which to try them after the current address has failed.
 func (n *nodes) others() []*url.URL {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	all := slices.Concat(n.given, n.told)
-	at := 1 + slices.IndexFunc(all, func(u *url.URL) bool { return *u == *n.now })
-	return slices.Concat(all[at:], all[:at])
+	return n.inTurn(slices.Concat(n.given, n.told))
+}
+
+// inTurn orders addresses from the one after the current address, which comes last. The caller holds the mutex.
+func (n *nodes) inTurn(all []*url.URL) []*url.URL {
+	at := slices.IndexFunc(all, func(u *url.URL) bool { return *u == *n.now })
+	if at < 0 {
+		return n.avoidedLast(all)
+	}
+	return append(n.avoidedLast(slices.Concat(all[at+1:], all[:at])), all[at])
 }
 
 // skip moves to the next given address, unless the client has already left the one that failed.
@@ -93,7 +114,7 @@ func (n *nodes) skip(failed string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.now.String() == failed {
-		n.now = n.given[(slices.Index(n.given, n.now)+1)%len(n.given)]
+		n.now = n.inTurn(n.given)[0]
 	}
 }
 
@@ -168,16 +189,20 @@ func replacedAt(at *url.URL) error {
 	return fmt.Errorf("%w at %s, and %w", ErrOtherCluster, at.Redacted(), errReplaced)
 }
 
-func (c *Client) clusterAt(ctx context.Context, at *url.URL) (s Cluster, _ error) {
+func (c *Client) clusterAt(ctx context.Context, at *url.URL) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, greetTime)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String()+Path("cluster"), nil)
+	return requestCluster(ctx, at.String(), func(req *http.Request) (*http.Response, error) { return c.send(at.String(), req) })
+}
+
+func requestCluster(ctx context.Context, at string, send func(*http.Request) (*http.Response, error)) (s Cluster, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at+Path("cluster"), nil)
 	if err != nil {
-		return s, fmt.Errorf("request cluster information from %s: %w", at.Redacted(), err)
+		return s, fmt.Errorf("request cluster information from %s: %w", shown(at), err)
 	}
-	resp, err := c.http.Do(req)
+	resp, err := send(req)
 	if err != nil {
-		return s, unreachable(at.String(), err)
+		return s, unreachable(at, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusBadRequest {
@@ -185,10 +210,10 @@ func (c *Client) clusterAt(ctx context.Context, at *url.URL) (s Cluster, _ error
 	}
 	text, err := readAll(resp.Body)
 	if err != nil {
-		return s, unreachable(at.String(), err)
+		return s, unreachable(at, err)
 	}
 	if err := json.Unmarshal(text, &s); err != nil {
-		return s, fmt.Errorf("%s returned invalid cluster information: %w", at.Redacted(), err)
+		return s, fmt.Errorf("%s returned invalid cluster information: %w", shown(at), err)
 	}
 	return s, nil
 }
@@ -201,12 +226,13 @@ func origin(req *http.Request) string {
 	return at
 }
 
-// elsewhere sends a request that its node did not take to another one, if there
-// is one and the request can be sent again.
+// elsewhere sends a request to another node if its node did not take it, or is down and the request is safe to repeat.
 func (c *Client) elsewhere(req *http.Request, failure error) (*http.Response, error) {
 	at := origin(req)
 	failed := unreachable(at, failure)
-	if !errors.Is(failed, ErrNoNode) || len(c.nodes.others()) < 2 || req.Body != nil && req.GetBody == nil {
+	repeatable := req.Method == http.MethodGet || req.Header.Get("Idempotency-Key") != ""
+	safe := errors.Is(failed, ErrNoNode) || errors.Is(failed, errNodeDown) && repeatable
+	if !safe || !c.nodes.several() || req.Body != nil && req.GetBody == nil {
 		return nil, failed
 	}
 	if c.Turn(req.Context(), at) != nil {
@@ -224,7 +250,13 @@ func (c *Client) elsewhere(req *http.Request, failure error) (*http.Response, er
 			return nil, fmt.Errorf("%s %s: %w", req.Method, req.URL.Redacted(), err)
 		}
 	}
-	resp, err := c.http.Do(again)
+	resp, err := c.send(now, again)
+	if req.Method != http.MethodGet && !errors.Is(failed, ErrNoNode) && (err != nil || resp.StatusCode >= http.StatusBadRequest) {
+		if err == nil {
+			_ = resp.Body.Close() // This failure does not tell whether the first attempt was applied.
+		}
+		return nil, failed
+	}
 	if err != nil {
 		return nil, unreachable(now, err)
 	}
