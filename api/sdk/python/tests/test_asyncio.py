@@ -138,7 +138,8 @@ def test_client_works_in_any_event_loop_and_keeps_nothing_of_it(node, name, thre
 
     async def write():
         results = await asyncio.gather(client.topic(name).write(0), client.topic(name).write(1))
-        sockets.extend(stream.get_extra_info("socket") for stream in (await client._transport.connections.pool())._sockets)
+        pool = await client._transport.connections.pool()
+        sockets.extend(stream.get_extra_info("socket") for streams in pool._sockets.values() for stream in streams)
         loops.add(asyncio.get_running_loop())
         return results
 

@@ -134,6 +134,16 @@ def test_unavailable_topic_moves_other_requests_only_to_a_node_that_responds():
     assert routes.server_for(other) == "c"
 
 
+def test_routes_avoid_a_node_that_was_left():
+    routes, path = Routes(("a", "b", "c")), "/v1/topics/t/records"
+    routes.leave("a", "c")
+    visited = []
+    for _ in range(4):
+        visited.append(routes.server_for(path))
+        routes.failed(visited[-1], path, chronik.UnavailableError("", code="not_ready", status=503))
+    assert visited == ["c", "b", "c", "b"]
+
+
 @pytest.mark.parametrize("depth", [1, 1500])
 def test_decoded_response_that_is_cut_off_is_not_json(depth):
     document = b" " + b"[" * depth + b'{"json":"]"}' + b"]" * depth

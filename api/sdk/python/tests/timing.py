@@ -10,6 +10,7 @@ SHORT_LIMITS = {
     "member": ("_LAST_COMMIT_TIME", "_LEAVE_TIME", "_POLL_END_TIME"),
     "producer": ("_LIMIT_TIMEOUT", "_INTERRUPT_PATIENCE"),
     "transport": ("_CONNECT_TIMEOUT", "_STOP_GRACE"),
+    "watch": ("SLOW_AFTER",),
     "worker": ("_ABORT_TIME", "_MIN_ACK_TIMEOUT", "_MIN_RENEW_TIMEOUT"),
 }
 

@@ -75,6 +75,15 @@ def parse(request: Request, response: httpx.Response, body: bytes) -> Any:
         raise unexpected(request, "is not JSON") from None
 
 
+def unavailable_result(request: Request, response: httpx.Response, document: Any) -> ChronikError | None:
+    """Return a temporary server error among the results of a batch or of acknowledgements. Another node may not have it."""
+    if (response.status_code == 207 or request.path.endswith("/ack")) and isinstance(document, dict):
+        for result in document.get("results") or ():
+            if (problem := result.get("error")) and problem.get("retryable") and problem.get("status") in (503, 504):
+                return problem_error(problem)
+    return None
+
+
 def unexpected(request: Request, fault: str) -> ChronikError:
     """Return the error for a successful response that Chronik would not send."""
     detail = f"the response {fault}: check that the address is the HTTP address of a Chronik node"

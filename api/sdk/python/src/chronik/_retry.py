@@ -50,7 +50,9 @@ class Retry:
     def pause_after(self, error: ChronikError, *, repeatable: bool = True) -> float:
         """Return the seconds until the next attempt, or raise the error with the outcome of all attempts."""
         self.unknown = self.unknown or error.outcome == "unknown"
-        pause = self.next_pause(error.retry_after) if error.retryable and (repeatable or not self.unknown) else None
+        # A node's request to come back later does not delay the first attempt at another node.
+        at_least = None if error._moved and self._step == self._first else error.retry_after
+        pause = self.next_pause(at_least) if error.retryable and (repeatable or not self.unknown) else None
         if pause is None:
             if self.unknown:
                 error.outcome = "unknown"

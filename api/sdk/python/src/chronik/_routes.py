@@ -37,8 +37,7 @@ class Routes:
     def failed(self, server: str, path: str, error: ChronikError) -> None:
         """Note a failure of the connection, or a 502, 503 or 504."""
         resource, now = _resource(path), time.monotonic()
-        after = self.servers.index(server) + 1
-        candidates = self.servers[after:] + self.servers[:after]
+        candidates = [*self.others(server), server]
         if isinstance(error, RequestTimeoutError):
             self._hung_until[server] = now + _HUNG_TIME
         if error.status is None or error.code in _NODE_FAULTS:
@@ -50,6 +49,18 @@ class Routes:
             if len(self._detours) >= _MAX_DETOURS:
                 self._detours.clear()
             self._detours[resource] = next((other for other in candidates if self._hung_until.get(other, 0) <= now), server)
+
+    def others(self, server: str) -> list[str]:
+        """Return the addresses after `server` in turn, except that those that have hung recently come last."""
+        at, now = self.servers.index(server), time.monotonic()
+        return sorted(self.servers[at + 1 :] + self.servers[:at], key=lambda other: self._hung_until.get(other, 0) > now)
+
+    def leave(self, server: str, witness: str) -> None:
+        """Send new requests to the node that has reported that `server` is down."""
+        self._hung_until[server] = time.monotonic() + _HUNG_TIME
+        self._detours = {resource: other for resource, other in self._detours.copy().items() if other != server}
+        if self.current == server:
+            self.current = witness
 
 
 def _resource(path: str) -> str:

@@ -31,6 +31,8 @@ class ChronikError(Exception):
         retry_after: The seconds for which the server asked the client to wait.
     """
 
+    _moved = False  # whether the next attempt goes to another node
+
     def __init__(
         self,
         detail: str,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import threading
 import weakref
 from contextlib import suppress
 from functools import partial
@@ -13,6 +14,7 @@ import httpx
 
 from .._routes import Routes
 from . import runtime
+from .watch import AsyncWatch, AsyncWatched
 
 if TYPE_CHECKING:
     from .._config import Connection
@@ -28,14 +30,17 @@ class AsyncPool:
     short request passes the gate and takes a lane, which is an httpx pool of its own. The other requests share the lane None.
     """
 
-    def __init__(self, settings: Connection, custom: httpx.AsyncBaseTransport | None) -> None:
+    def __init__(self, settings: Connection, custom: httpx.AsyncBaseTransport | None, routes: Routes) -> None:
         self.gate = runtime.Gate(MAX_SHORT_REQUESTS)
         self.free_lanes = list(range(MAX_SHORT_REQUESTS))  # a stack, so that few connections are in use
-        self.exchanges: set[object] = set()
+        self.exchanges: set[AsyncWatched] = set()
         self._settings = settings
         self._custom = custom
         self._http: dict[tuple[str, int | None], httpx.AsyncClient] = {}
-        self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._sockets: dict[str, weakref.WeakSet[Any]] = {server: weakref.WeakSet() for server in routes.servers}
+        self._sockets_lock = threading.RLock()  # a signal handler may close the client
+        watched = routes.servers if len(routes.servers) > 1 else ()
+        self._watches = {server: AsyncWatch(server, routes, partial(self._disconnect, server)) for server in watched}
         self._retired = False
         self._interrupted = False
 
@@ -45,17 +50,24 @@ class AsyncPool:
             key, httpx.AsyncClient(transport=self._custom or _transport(self._settings, server), trust_env=False)
         )
 
-    async def trace(self, event: str, info: dict[str, Any]) -> None:
+    async def trace(self, server: str, exchange: AsyncWatched | None, event: str, info: dict[str, Any]) -> None:
         """Learn of new sockets from httpx."""
         if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
-            self._sockets.add(info["return_value"])
-            if self._interrupted:
+            with self._sockets_lock:
+                self._sockets[server].add(info["return_value"])
+            if self._interrupted or (exchange is not None and exchange.left):
                 shut_down(info["return_value"])
 
     def interrupt(self) -> None:
         """End all requests in flight. Any thread may call this."""
         self._interrupted = True
-        for stream in list(self._sockets):
+        for server in self._sockets:
+            self._disconnect(server)
+
+    def _disconnect(self, server: str) -> None:
+        with self._sockets_lock:
+            streams = list(self._sockets[server])
+        for stream in streams:
             shut_down(stream)
 
     async def retire(self) -> None:
@@ -64,12 +76,21 @@ class AsyncPool:
         if not self.exchanges:
             await self.close()
 
-    async def release(self, exchange: object) -> None:
+    def add(self, exchange: AsyncWatched) -> None:
+        self.exchanges.add(exchange)
+        if self._watches:
+            self._watches[exchange.server].add(exchange)
+
+    async def release(self, exchange: AsyncWatched) -> None:
         self.exchanges.discard(exchange)
+        if self._watches:
+            self._watches[exchange.server].discard(exchange)
         if self._retired and not self.exchanges:
             await self.close()
 
     async def close(self) -> None:
+        for watch in self._watches.values():
+            await watch.stop()
         clients, self._http = list(self._http.values()), {}
         if self._custom is None:  # other event loops share a custom transport
             for http in clients:
@@ -94,7 +115,8 @@ class AsyncConnections:
                 _transport(settings, server)
 
     def _open(self) -> None:
-        self._pools = runtime.PerLoop(partial(AsyncPool, self.settings, self._custom), AsyncPool.retire, lambda pool: not pool.exchanges)
+        create = partial(AsyncPool, self.settings, self._custom, self.routes)
+        self._pools = runtime.PerLoop(create, AsyncPool.retire, lambda pool: not pool.exchanges)
         self._pid = os.getpid()
 
     async def pool(self) -> AsyncPool:

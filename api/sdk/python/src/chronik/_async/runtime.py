@@ -284,6 +284,36 @@ class Task(Generic[T]):
             pass
 
 
+class Repeater:
+    """Calls a function after a delay, and again after each delay that it returns. Between calls, no task is pending."""
+
+    def __init__(self, name: str, delay: float, step: Work[float | None]) -> None:
+        self._name = name
+        self._step = step
+        self._task: Task[None] | None = None
+        self._stopped = False
+        self._timer = asyncio.get_running_loop().call_later(delay, self._start)
+
+    def _start(self) -> None:
+        self._task = Task(self._name, self._run)
+
+    async def _run(self) -> None:
+        delay = await self._step()
+        if delay is not None and not self._stopped:
+            self._task = None
+            self._timer = asyncio.get_running_loop().call_later(delay, self._start)
+
+    def done(self) -> bool:
+        """Report whether no call will follow. The application may have canceled the task."""
+        return self._task is not None and self._task.done()
+
+    async def stop(self) -> None:
+        self._stopped = True
+        self._timer.cancel()
+        if self._task is not None:
+            await self._task.abandon()
+
+
 class Runner:
     """Calls one function at a time, in a task that can be left behind."""
 

@@ -271,6 +271,29 @@ class Task(Generic[T]):
         """Do nothing: a thread cannot be canceled. Its request ends with the timeout, or when the client is closed."""
 
 
+class Repeater:
+    """Calls a function after a delay, and again after each delay that it returns. The process does not wait for it."""
+
+    def __init__(self, name: str, delay: float, step: Work[float | None]) -> None:
+        self._stopped = threading.Event()
+        self._task: Task[None] | None = None
+        with suppress(RuntimeError):  # since Python 3.12, no thread starts during the shutdown
+            self._task = Task(name, partial(self._run, delay, step))
+
+    def _run(self, delay: float | None, step: Work[float | None]) -> None:
+        while delay is not None and not self._stopped.wait(delay):
+            delay = step()
+
+    def done(self) -> bool:
+        """Report whether no call will follow."""
+        return self._task is None or self._task.done()
+
+    def stop(self) -> None:
+        self._stopped.set()
+        if self._task is not None:
+            self._task.join(1)
+
+
 class Runner:
     """Calls one function at a time, in a thread that can be left behind.
 

@@ -10,16 +10,18 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import httpx
 
 from .._config import bearer, header_value
 from .._requests import Request
-from .._responses import parse, transport_error
+from .._responses import parse, transport_error, unavailable_result
 from .._retry import Interrupted, Retry, Stopped, logger
-from ..errors import ChronikError, ClosedError, NotFoundError, RequestTimeoutError
+from ..errors import ChronikError, ClosedError, NetworkError, NotFoundError, RequestTimeoutError
 from . import runtime
+from .watch import CHECK_TIME
 
 if TYPE_CHECKING:
     from .._encoding import TextEncoder
@@ -35,6 +37,8 @@ POLL_WAIT = 1.0
 TICK = 0.05
 """How often a wait checks whether it should stop."""
 _CONNECT_TIMEOUT = 5.0
+_CONNECT_STEPS = (3.0, 1.0)
+"""A thread cannot be woken while it connects. So shorter attempts come first, after which the node may have been left."""
 _STOP_GRACE = 0.5
 
 
@@ -201,21 +205,25 @@ class Transport:
 
     def _exchange(self, request: Request, lane: int | None) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
-        with Exchange(self, request, lane) as response:
+        exchange = Exchange(self, request, lane)
+        with exchange as response:
             document = parse(request, response, read_body(response, deadline))
+        if error := unavailable_result(request, response, document):
+            self.failed(exchange, request, error)
         if request.method != "GET" and isinstance(document, dict):
             for warning in document.get("warnings") or ():
                 logger.warning("%s", warning)
         return document
 
-    def send(self, pool: Pool, server: str, request: Request, lane: int | None) -> httpx.Response:
+    def send(self, pool: Pool, exchange: Exchange, request: Request, lane: int | None) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
+        server = exchange.server
         http = pool.http(server, lane)
         outgoing = self._build(http, server, request)
         if request.trace == {}:  # so that the node does not trace the polling either
             outgoing.headers.setdefault("x-requested-with", "chronik-client")
-        outgoing.extensions["trace"] = pool.trace
+        outgoing.extensions["trace"] = partial(pool.trace, server, exchange)
         # httpx looks up the read timeout once for the headers, and again for the body.
         timeouts = outgoing.extensions["timeout"]
         for_body = timeouts["read"]
@@ -223,28 +231,59 @@ class Transport:
             timeouts.update({phase: min(request.patience, timeouts[phase] or math.inf) for phase in ("connect", "read")})
         try:
             with nullcontext() if request.trace is None else self.tracing.uninstrumented():
-                response = http.send(outgoing, stream=True)
+                response = self._connect_and_send(http, outgoing, exchange, request)
         except Exception as cause:
             if request.patience and isinstance(cause, httpx.TimeoutException):  # all nodes may be slow
                 request.patience = min(2 * request.patience, self.timeout)
-            self.failed(server, request, cause)
+            self.failed(exchange, request, cause)
             raise
         timeouts["read"] = for_body
         if not response.is_server_error:
             self.connections.routes.responded(server, request.path)
         return response
 
-    def failed(self, server: str, request: Request, cause: BaseException) -> None:
+    def _connect_and_send(self, http: httpx.Client, outgoing: httpx.Request, exchange: Exchange, request: Request) -> httpx.Response:
+        timeouts, left = outgoing.extensions["timeout"], self._timeout_of(request)
+        if len(self.connections.routes.servers) > 1 and timeouts["connect"] == _CONNECT_TIMEOUT and left > _CONNECT_TIMEOUT:
+            for step in _CONNECT_STEPS:
+                timeouts["connect"] = step
+                try:
+                    return http.send(outgoing, stream=True)
+                except httpx.ConnectTimeout:
+                    if exchange.left or self.closed:
+                        raise
+            timeouts["connect"] = min(_CONNECT_TIMEOUT, left - sum(_CONNECT_STEPS))
+        return http.send(outgoing, stream=True)
+
+    def probe(self, pool: Pool, server: str, path: str) -> httpx.Response | None:
+        """Send a request of a watch, which moves no other request. Return None if there is no response in time."""
+        if self.connections.closed:
+            raise Interrupted
+        http = pool.http(server, None)
+        outgoing = self._build(http, server, Request("GET", path, trace={}))
+        outgoing.extensions.update(trace=partial(pool.trace, server, None), timeout=httpx.Timeout(CHECK_TIME).as_dict())
+        try:
+            with self.tracing.uninstrumented():
+                return http.send(outgoing)
+        except (httpx.RequestError, OSError):
+            return None
+
+    def failed(self, exchange: Exchange, request: Request, cause: BaseException) -> None:
         """Move to the next node if this one is at fault, and raise a failure of the connection as a ChronikError."""
+        server = exchange.server
         if isinstance(cause, ChronikError):
             if cause.status in (502, 503, 504):
                 self.connections.routes.failed(server, request.path, cause)
+                cause._moved = self.connections.routes.server_for(request.path) != server
         elif self.connections.closed and isinstance(cause, Exception):
             outcome = transport_error(request, server, cause).outcome
             raise ClosedError("the client was closed during the request", outcome=outcome) from None
         elif isinstance(cause, (httpx.RequestError, OSError)):
             proxy = self.connections.settings.proxies[server]
             error = transport_error(request, f"{server} (through the proxy {proxy.url})" if proxy else server, cause)
+            if exchange.left:
+                detail = f"{server} is down, according to another node"
+                error = NetworkError(detail, code="network_error", retryable=True, outcome=error.outcome)
             self.connections.routes.failed(server, request.path, error)
             raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
 
@@ -286,14 +325,20 @@ class Exchange:
     def __init__(self, transport: Transport, request: Request, lane: int | None = None) -> None:
         self._lane = lane
         self._transport = transport
-        self._server = transport.connections.routes.server_for(request.path)
         self._request = request
+        self.server = transport.connections.routes.server_for(request.path)
+        self.left = False
+        """Whether the node was found to be down during this attempt."""
+
+    def probe(self, server: str, path: str) -> httpx.Response | None:
+        """Send a request of a watch, with the credentials and connections of this attempt."""
+        return self._transport.probe(self._pool, server, path)
 
     def __enter__(self) -> httpx.Response:
         self._pool = self._transport.connections.pool()
-        self._pool.exchanges.add(self)
+        self._pool.add(self)
         try:
-            self._response = self._transport.send(self._pool, self._server, self._request, self._lane)
+            self._response = self._transport.send(self._pool, self, self._request, self._lane)
         except BaseException:
             self._pool.release(self)
             raise
@@ -308,7 +353,7 @@ class Exchange:
         finally:
             self._pool.release(self)
         if error is not None:
-            self._transport.failed(self._server, self._request, error)
+            self._transport.failed(self, self._request, error)
 
 
 def read_body(response: httpx.Response, deadline: float) -> bytes:
