@@ -5,6 +5,8 @@ export const maxDelayMs = 2 ** 31 - 1;
 
 /** The lifetime of an operation. It is aborted with its caller's signal, with the client, or by its timer. */
 export class Scope {
+  /** Is called whenever the timer stops, which includes the end of the scope. */
+  onTimerStop: (() => void) | undefined;
   readonly #controller = new AbortController();
   readonly #unlink: () => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -30,6 +32,7 @@ export class Scope {
 
   stopTimer(): void {
     clearTimeout(this.#timer);
+    this.onTimerStop?.();
   }
 
   /** Waits for `work`, but rejects as soon as the scope is aborted. */

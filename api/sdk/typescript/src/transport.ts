@@ -9,6 +9,8 @@ import { type Scope, Scopes } from "./scope.js";
 import { atLeast } from "./time.js";
 import { parseServers, type Query, withQuery } from "./url.js";
 import { Warnings } from "./warnings.js";
+import { checkMs, type Checks, type ClusterView, Watch } from "./watch.js";
+import type { Wire } from "./wire.js";
 
 /** One HTTP request. */
 export interface Call {
@@ -27,7 +29,7 @@ export interface Call {
   firstTimeoutMs?: number;
   /** Whether the request belongs to no trace, like a poll or an acknowledgement. */
   background?: boolean;
-  /** Replaces the client's servers. */
+  /** Replaces the client's servers. Such a request is not watched, and its failure moves no other request. */
   server?: string;
 }
 
@@ -83,7 +85,9 @@ export class Retries {
     }
     this.unknown ||= error.outcome === "unknown";
     const leftMs = this.#deadline - performance.now();
-    const asked = error.retryAfterMs ?? 0;
+    // A node's request to come back later does not apply to the nodes that this call has not tried.
+    const untried = error.status === 503 && this.#failures < this.#transport.servers.length - 1;
+    const asked = untried ? 0 : (error.retryAfterMs ?? 0);
     try {
       if (!error.retryable || (this.unknown && !idempotent) || leftMs <= asked) throw error;
       this.#options.onRetry?.(error);
@@ -121,7 +125,9 @@ export class Transport {
   readonly #connect: () => Promise<Connections>;
   #connections: Connections | undefined;
   #connecting: Promise<Connections> | undefined;
-  #current = 0;
+  /** By address. It is empty if there is no other address to move to. */
+  readonly #watches = new Map<string, Watch>();
+  #current: string;
 
   constructor(servers: Parameters<typeof parseServers>[0] | undefined, options: ClientOptions) {
     // Credentials from the environment go only to the server from the environment.
@@ -140,6 +146,14 @@ export class Transport {
       ca: ca !== undefined,
       credentials: this.#authorize !== undefined || "authorization" in this.#headers,
     });
+    this.#current = this.servers[0] as string;
+    const checks: Checks = {
+      readiness: (server, signal) => this.#readiness(server, signal),
+      view: (server, signal) => this.#view(server, signal),
+      others: (server) => this.#others(server),
+      move: (from, to) => this.#move(from, to),
+    };
+    if (this.servers.length > 1) for (const server of this.servers) this.#watches.set(server, new Watch(server, checks));
     this.timeoutMs = atLeast(1, options.timeoutMs ?? 30_000, "timeoutMs");
     this.retryForMs = atLeast(0, options.retryForMs ?? 60_000, "retryForMs");
     this.#traceparent = options.traceparent;
@@ -229,6 +243,7 @@ export class Transport {
       const empty = response.status === 204 || call.method === "HEAD";
       const body = empty ? undefined : raw ? parseJson(text) : parseResponse(text, options.decode);
       if (call.method !== "GET") printWarnings(body);
+      if ((response.status === 207 || call.path.endsWith("/ack")) && hasUnavailableResult(body)) this.#move(server);
       return { body: body as T, headers: response.headers, server };
     } catch (error) {
       // This includes a syntax error: over HTTP/1.0, a truncated body looks complete.
@@ -240,8 +255,8 @@ export class Transport {
 
   /** Sends a request once, and returns a response with a 2xx status. Its timer is still running. */
   async open(call: Call, options: CallOptions & { tracestate?: string }): Promise<Exchange> {
-    const index = this.#current;
-    const server = (call.server ?? this.servers[index]) as string;
+    const server = call.server ?? this.#current;
+    const watch = call.server === undefined ? this.#watches.get(server) : undefined;
     const url = server + withQuery(call.path, call.query);
     const body = call.json === undefined ? call.body : stringifyJson(call.json);
     const timeoutMs = atLeast(1, options.timeoutMs ?? this.timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
@@ -255,8 +270,10 @@ export class Transport {
       ...call.headers,
     });
     const scope = this.scopes.open(options.signal);
-    const startTimer = (ms = timeoutMs): void =>
+    const startTimer = (ms = timeoutMs): void => {
       scope.abortAfter(ms, () => new RequestTimeoutError({ code: "timeout", detail: `${server} did not respond within ${ms} ms`, retryable: true }));
+      watch?.add(scope);
+    };
     const began = performance.now();
     let accepted = false;
     const settle = (error: ChronikError): ChronikError => {
@@ -264,9 +281,8 @@ export class Transport {
       if (error.code === "credentials_expired" && (accepted || (call.waitMs && performance.now() - began > 1000))) {
         return new AuthenticationError({ ...error, retryable: true });
       }
-      // Concurrent calls that fail at the same server move on only once.
       const unavailable = error.retryable && (error.status ?? 503) >= 502;
-      if (unavailable && this.#current === index) this.#current = (index + 1) % this.servers.length;
+      if (unavailable && watch) this.#move(server);
       return call.method === "GET" || call.method === "HEAD" ? withOutcome(error, "not_applied") : error;
     };
     const failure = (cause: unknown): unknown => {
@@ -294,12 +310,51 @@ export class Transport {
     }
   }
 
+  /** Concurrent calls that fail at the same server move on only once. */
+  #move(from: string, to = this.#others(from)[0] ?? from): void {
+    if (this.#current === from) this.#current = to;
+  }
+
+  /** Returns the addresses after `server` in turn, except that those that were left recently come last. */
+  #others(server: string): string[] {
+    const at = this.servers.indexOf(server);
+    const avoided = (other: string): number => Number(this.#watches.get(other)?.avoided);
+    const others = [...this.servers.slice(at + 1), ...this.servers.slice(0, at)].filter((other) => other !== server);
+    return others.sort((a, b) => avoided(a) - avoided(b));
+  }
+
+  async #readiness(server: string, signal: AbortSignal): Promise<number | undefined> {
+    try {
+      // A GET, because fetch does not keep the connection of a HEAD.
+      await this.attempt({ method: "GET", path: "/readyz", server, background: true }, { signal, timeoutMs: checkMs }, true);
+      return 200;
+    } catch (error) {
+      if (error instanceof ChronikError) return error.status;
+      throw error;
+    }
+  }
+
+  async #view(server: string, signal: AbortSignal): Promise<ClusterView | undefined> {
+    try {
+      return (await this.attempt<ClusterView>({ method: "GET", path: "/v1/cluster", server, background: true }, { signal, timeoutMs: checkMs })).body;
+    } catch (error) {
+      if (error instanceof ChronikError) return undefined;
+      throw error;
+    }
+  }
+
   /** Aborts all calls with a ClosedError. */
   close(): void {
     this.scopes.close();
     this.#connections?.close?.();
     this.#connections = undefined;
   }
+}
+
+/** Returns whether the results of a batch or of acknowledgements have a temporary server error. Another node may not have it. */
+function hasUnavailableResult(body: unknown): boolean {
+  const results = (body as { results?: { error?: Wire["Problem"] }[] } | null | undefined)?.results;
+  return Array.isArray(results) && results.some(({ error }) => error?.retryable && error.status >= 503);
 }
 
 /** Prints what a change has discarded or widened. Unlike a wrong option, each occurrence matters. */

@@ -61,6 +61,7 @@ test("a stream leaves a silent node early if there is another, and becomes more 
     const waits = [];
     let began;
     const fetch = async (url, init) => {
+      if (url.endsWith("/readyz")) return new Response("ok");
       began = performance.now();
       if (waits.length < 3) return silent(url, init);
       return url.includes("format=sse") ? respond(streamFrom("http://a.invalid?cursor=10"), "stall", init.signal) : Response.json({ records: [], cursor: "10" });

@@ -18,6 +18,7 @@ function scripted(responses, options) {
     ...options,
     async fetch(url, init) {
       assert.equal(this, undefined);
+      if (url.endsWith("/readyz")) return new Response("ok");
       requests.push({ url, ...init });
       return responses[Math.min(requests.length, responses.length) - 1](url, init);
     },

@@ -1,0 +1,99 @@
+// When a client leaves a node, against the scripted nodes a, b and c and on a virtual clock.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client } from "../dist/index.js";
+import { elapse, simulated } from "./clock.mjs";
+import { gate, hang, ignore, problem, range } from "./kit.mjs";
+
+const written = () => Response.json({ partition: 0, offset: 0, timestamp: 1 });
+
+/** `down` is the node that the cluster reports from the time `downAt`. `respond` gets the requests other than checks. */
+function cluster({ frozen = "", unready = "", cut = "", down, downAt = 0, respond = written }, servers = "a.invalid,b.invalid,c.invalid") {
+  const began = performance.now();
+  const requests = [];
+  const answer = (node, path, init) => {
+    if (frozen.includes(node)) return gate();
+    if (path === "/readyz") return unready.includes(node) ? problem(503, "not_ready") : new Response("ok");
+    if (path !== "/v1/cluster") return respond(node, init);
+    if (cut.includes(node)) return Response.json({ controller: 0, nodes: [{ id: 1, alive: false }] });
+    const nodes = [1, 2, 3].map((id) => ({ id, alive: id !== down || performance.now() - began < downAt }));
+    return Response.json({ node_id: " abc".indexOf(node), controller: 3, nodes });
+  };
+  const fetch = (url, init) => {
+    const { host: [node], pathname: path } = new URL(url);
+    requests.push({ node, path, at: performance.now() - began, key: init.headers["idempotency-key"] });
+    return Promise.race([answer(node, path, init), hang(url, init)]);
+  };
+  const sent = (part) => requests.filter(({ path }) => path.includes(part));
+  return { client: new Client(servers, { fetch, onError: ignore }), requests, sent };
+}
+
+const slow = () => elapse(20_000).then(written);
+const slowAtA = (node) => (node === "a" ? gate() : written());
+
+test("a write moves with its idempotency key once another node reports that its node is down", simulated(async () => {
+  for (const [nodes, next, at] of [
+    [{ frozen: "a", down: 1 }, "b", 2500],
+    [{ frozen: "a", down: 1, downAt: 3000 }, "b", 3500],
+    [{ unready: "a", down: 1, respond: slowAtA }, "b", 1500],
+    [{ frozen: "ab", down: 1 }, "c", 3500],
+  ]) {
+    const { client, sent } = cluster(nodes);
+    await client.topic("t").write("x");
+    const [first, second, ...more] = sent("/records");
+    assert.deepEqual([first.node, second.node, second.key, more], ["a", next, first.key, []]);
+    assert.ok(second.at > at && second.at <= at + 50, `${JSON.stringify(nodes)}: ${second.at}`);
+  }
+}));
+
+test("a slow request stays at a node that is not reported as down", simulated(async () => {
+  for (const nodes of [{}, { frozen: "b", down: 2 }, { unready: "a", down: 3 }, { unready: "a", cut: "b" }]) {
+    const { client, sent } = cluster({ ...nodes, respond: slow });
+    await client.topic("t").write("x");
+    assert.deepEqual(sent("/records").map(({ node }) => node), ["a"], JSON.stringify(nodes));
+  }
+  await assert.rejects(cluster({ frozen: "a" }).client.topic("t").write("x", { retryForMs: 0 }), { code: "timeout" });
+}));
+
+test("an abandoned request that is not safe to repeat fails with an unknown outcome", simulated(async () => {
+  const { client, sent } = cluster({ frozen: "a", down: 1 });
+  await assert.rejects(client.queue("q").purge(), { code: "network_error", outcome: "unknown", message: /is down/ });
+  assert.equal(sent("/purge").length, 1);
+}));
+
+test("an idle stream moves to the next node", simulated(async () => {
+  const nodes = { down: 1, downAt: 10_000, unready: "a" };
+  const { client, sent } = cluster({ ...nodes, respond: (node, { signal }) => node === "b" ? new Response(null, { status: 204 }) : new Response(
+    new ReadableStream({ start: (stream) => signal.addEventListener("abort", () => stream.error(signal.reason)) }),
+    { headers: { "content-type": "text/event-stream" } },
+  ) });
+  const began = performance.now();
+  for await (const record of client.topic("t").follow({ start: "earliest" })) assert.fail(record);
+  assert.deepEqual(sent("/records").map(({ node }) => node), ["a", "b"]);
+  assert.ok(performance.now() - began < 11_000);
+}));
+
+test("retries avoid the node that was left", simulated(async () => {
+  const { client, sent } = cluster({ frozen: "a", down: 1, respond: () => problem(503, "no_leader", { retryable: true }) });
+  await assert.rejects(client.topic("t").write("x", { retryForMs: 20_000 }), { code: "no_leader", outcome: "unknown" });
+  assert.match(sent("/records").map(({ node }) => node).join(""), /^a(bc){3,}b?$/);
+}));
+
+test("a node's 503 does not delay the attempt at the next node, also among the results of a batch", simulated(async () => {
+  const error = { status: 503, code: "no_leader", detail: "", retryable: true, outcome: "not_applied", retry_after_ms: 5000 };
+  const stored = () => Response.json({ results: [{ partition: 0, offset: 0, timestamp: 1 }] });
+  for (const failure of [() => Response.json(error, { status: 503 }), () => Response.json({ results: [{ error }] }, { status: 207 })]) {
+    const { client, requests } = cluster({ respond: (node) => (node === "a" ? failure() : stored()) });
+    await client.topic("t").writeBatch([{ value: "x" }]);
+    assert.deepEqual(requests.map(({ node, at }) => [node, at <= 50]), [["a", true], ["b", true]]);
+  }
+}));
+
+test("the checks cost one request per second while requests wait, and none with one address", simulated(async () => {
+  for (const [servers, checks] of [[undefined, 20], ["a.invalid", 0]]) {
+    const { client, requests, sent } = cluster({ respond: slow }, servers);
+    await Promise.all(range(50).map(() => client.topic("t").write("x")));
+    await elapse(60_000);
+    assert.deepEqual([sent("/readyz").length, requests.length], [checks, 50 + checks]);
+  }
+}));
