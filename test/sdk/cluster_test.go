@@ -29,6 +29,7 @@ type world struct {
 	app     *client.App    // of admin
 	servers string         // what the drivers connect to
 	ca      string         // a file, if the cluster is secured
+	token   string         // the drivers' default
 }
 
 func newWorld(t *testing.T, bin string, drivers []driver, nodes int, secured bool) *world {
@@ -95,7 +96,7 @@ func (w *world) each(test func(*world, driver)) {
 
 func (w *world) start(d driver, role string, env ...string) *process {
 	w.Helper()
-	return d.start(w.T, role, append([]string{"CHRONIK_SERVER=" + w.servers, "CHRONIK_CA=" + w.ca, "CHRONIK_TOKEN="}, env...))
+	return d.start(w.T, role, append([]string{"CHRONIK_SERVER=" + w.servers, "CHRONIK_CA=" + w.ca, "CHRONIK_TOKEN=" + w.token}, env...))
 }
 
 // must retries a request of the administrator until it succeeds.

@@ -44,6 +44,7 @@ func TestScenarios(t *testing.T) {
 	}{
 		{"jobs through node kills", 3, false, jobsThroughKills},
 		{"killed leader", 3, false, recordsThroughKills},
+		{"frozen node", 3, true, frozenNode},
 		{"rebalance", 1, false, func(w *world) { w.each(rebalance) }},
 		{"lost response", 1, false, func(w *world) { w.each(lostResponse) }},
 		{"revoked token", 3, true, func(w *world) { w.each(revokedToken) }},
