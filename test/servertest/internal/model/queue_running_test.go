@@ -91,6 +91,9 @@ type runningJob struct {
 
 // runJobs counts the jobs that are delivered while it runs them. Faults make requests fail.
 func runJobs(w *worker) {
+	if w.standby != nil { // its operator causes faults of its own
+		return
+	}
 	running, started, repeated := map[string]*runningJob{}, 0, 0
 	for w.next(80) {
 		var page struct{ Records []timedDelivery }
@@ -108,13 +111,13 @@ func runJobs(w *worker) {
 		w.renewOrAccept(running)
 	}
 	w.note("the healthy worker has started %d jobs, of which %d were running already", started, repeated)
+	w.cluster.send(w.ctx, w.anyNode(), "DELETE "+runningPath, "") // its idle watches would delay verifyUsage
 }
 
 func (w *worker) checkRepeat(name string, j *runningJob) {
 	switch {
 	case w.clock.now().Sub(j.renewed) >= runningLock: // the clock has jumped
 	case w.running.disturbed(j.sent, j.received.Add(storedAge)):
-	case w.standby != nil: // its operator causes faults of its own
 	case w.wasFenced(j.sent.Add(-aftermath), j.received.Add(storedAge)):
 	default:
 		w.violate("started twice: job %s has been running since %s", name, timestamp(j.received))
