@@ -193,7 +193,8 @@ func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32,
 	return b.restorer.EndPartition(ctx, topic, p, end)
 }
 
-// Yield lets the leaders that cmd will replace finish their appends in flight. Call it before proposing cmd.
+// Yield lets the leaders that cmd will replace finish their appends in flight. Call it before proposing cmd,
+// and repeat both while Result.More is set.
 func (b *Broker) Yield(ctx context.Context, cmd meta.Command) { b.replicas.Yield(ctx, cmd) }
 
 // State returns the broker's gauges for a metrics scrape.

@@ -117,13 +117,18 @@ func (s *step) afterRegistration(b *Broker, p Partition) (Partition, bool) {
 type FenceBroker struct {
 	ID    NodeID
 	Epoch uint64 // expected broker epoch; 0 matches any
+
+	prepared *preparation
 }
 
 func (*FenceBroker) kind() kind          { return kindFenceBroker }
-func (c *FenceBroker) encode(e *encoder) { e.i32(c.ID); e.u64(c.Epoch) }
-func (c *FenceBroker) decode(d *decoder) { c.ID, c.Epoch = d.i32(), d.Uvarint() }
+func (c *FenceBroker) encode(e *encoder) { e.i32(c.ID); e.u64(c.Epoch); e.preparation(c.prepared) }
+func (c *FenceBroker) decode(d *decoder) {
+	c.ID, c.Epoch, c.prepared = d.i32(), d.Uvarint(), d.preparation()
+}
 
 func (c *FenceBroker) apply(s *step) Result {
+	s.restrict(c.prepared)
 	b, r := s.broker(c.ID, c.Epoch)
 	if b == nil {
 		return r
@@ -191,13 +196,18 @@ func (c *UnfenceBroker) apply(s *step) Result {
 type DrainBroker struct {
 	ID       NodeID
 	Draining bool
+
+	prepared *preparation
 }
 
 func (*DrainBroker) kind() kind          { return kindDrainBroker }
-func (c *DrainBroker) encode(e *encoder) { e.i32(c.ID); e.bool(c.Draining) }
-func (c *DrainBroker) decode(d *decoder) { c.ID, c.Draining = d.i32(), d.Bool() }
+func (c *DrainBroker) encode(e *encoder) { e.i32(c.ID); e.bool(c.Draining); e.preparation(c.prepared) }
+func (c *DrainBroker) decode(d *decoder) {
+	c.ID, c.Draining, c.prepared = d.i32(), d.Bool(), d.preparation()
+}
 
 func (c *DrainBroker) apply(s *step) Result {
+	s.restrict(c.prepared)
 	b, r := s.broker(c.ID, 0)
 	if b == nil {
 		return r
@@ -287,7 +297,7 @@ func (s *step) sweepAll(remaining func() bool, next func(*Topic, Partition) (Par
 func (s *step) sweepTopic(t *Topic, r *Result, next func(*Topic, Partition) (Partition, bool)) {
 	for p := range t.Partitions {
 		to, ok := next(t, t.Partitions[p])
-		if !ok {
+		if !ok || s.postpones(t, int32(p), &to) {
 			continue
 		}
 		if int(r.Changed) == s.sweepLimit {

@@ -11,6 +11,8 @@ type ReassignPartition struct {
 	Target    []NodeID
 	// Throttle sets Partition.Throttle. Repeat the command with a different value to change it.
 	Throttle int64
+
+	prepared *preparation
 }
 
 func (*ReassignPartition) kind() kind { return kindReassignPartition }
@@ -22,6 +24,7 @@ func (c *ReassignPartition) encode(e *encoder) {
 	if e.version >= 2 {
 		e.i64(c.Throttle)
 	}
+	e.preparation(c.prepared)
 }
 
 func (c *ReassignPartition) decode(d *decoder) {
@@ -29,6 +32,7 @@ func (c *ReassignPartition) decode(d *decoder) {
 	if d.version >= 2 {
 		c.Throttle = d.Varint()
 	}
+	c.prepared = d.preparation()
 }
 
 func (c *ReassignPartition) apply(s *step) Result {
@@ -40,7 +44,12 @@ func (c *ReassignPartition) apply(s *step) Result {
 	if r := c.check(s, t, &p); r.Code != 0 {
 		return r
 	}
-	if next := c.next(s, p); s.version < EligibleVersion || !sameReassignment(&p, &next) {
+	s.restrict(c.prepared)
+	next := c.next(s, p)
+	if s.postpones(t, c.Partition, &next) {
+		return Result{}
+	}
+	if s.version < EligibleVersion || !sameReassignment(&p, &next) {
 		s.updatePartition(t, c.Partition, next)
 	}
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
@@ -125,6 +134,8 @@ type ElectLeaders struct {
 	Partition int32 // -1 selects all partitions of the topic
 	Unclean   bool
 	Leader    NodeID // used only with Unclean
+
+	prepared *preparation
 }
 
 func (*ElectLeaders) kind() kind { return kindElectLeaders }
@@ -134,13 +145,16 @@ func (c *ElectLeaders) encode(e *encoder) {
 	e.i32(c.Partition)
 	e.bool(c.Unclean)
 	e.i32(c.Leader)
+	e.preparation(c.prepared)
 }
 
 func (c *ElectLeaders) decode(d *decoder) {
 	c.TopicID, c.Partition, c.Unclean, c.Leader = d.id(), d.i32(), d.Bool(), d.i32()
+	c.prepared = d.preparation()
 }
 
 func (c *ElectLeaders) apply(s *step) Result {
+	s.restrict(c.prepared)
 	elect := func(_ *Topic, p Partition) (Partition, bool) { return s.electPreferred(p) }
 	switch {
 	case c.Unclean:
@@ -155,6 +169,9 @@ func (c *ElectLeaders) apply(s *step) Result {
 		p, ok := s.electPreferred(t.Partitions[c.Partition])
 		if !ok {
 			return reject(ErrNoElection, "%s/%d", t.Name, c.Partition)
+		}
+		if s.postpones(t, c.Partition, &p) {
+			return Result{}
 		}
 		s.updatePartition(t, c.Partition, p)
 		return Result{Changed: 1}

@@ -71,7 +71,7 @@ func (m *Image) Apply(index uint64, cmd []byte) (Result, []Change, []Event, erro
 	}
 	s := step{Image: m, index: index, now: req.TimeMs, version: req.Version}
 	r := c.apply(&s)
-	r.Index = index
+	r.Index, r.More = index, r.More || s.postponed
 	if req.ID != (ID{}) {
 		s.changes = append(s.changes, m.dedup.add(req.ID, r))
 	}
@@ -99,6 +99,9 @@ type step struct {
 	version byte // encoding version of the command
 	changes []Change
 	events  []Event
+
+	prepared  map[Handover]bool // see restrict
+	postponed bool              // see postpones
 }
 
 func (s *step) put(key, value []byte) { s.changes = append(s.changes, Change{Key: key, Value: value}) }

@@ -25,7 +25,7 @@ func (c *Cluster) yield(ctx context.Context, cmd meta.Command) {
 	var list []forward.Handover
 	times := 1
 	c.o.Metadata.View(func(img *meta.Image) {
-		for _, h := range meta.Handovers(img, cmd) {
+		for _, h := range meta.PrepareHandovers(img, cmd) {
 			list = append(list, forward.Handover{ID: plog.ID{Topic: h.TopicID, Partition: h.Partition}, Leader: h.Leader})
 			if img.BrokerHealth(h.Leader).State == meta.SlowDisk {
 				times = slowYields

@@ -43,8 +43,7 @@ func (a *Admin) ElectLeader(ctx context.Context, topic string, p int32) error {
 	}
 	op := fmt.Sprintf("elect preferred leader of %s/%d", topic, p)
 	cmd := &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: p}
-	a.replicas.Yield(ctx, cmd)
-	if err = a.meta.ProposeAndAwait(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
+	if err = a.proposeHandover(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
 		a.awaitLatest(ctx, e, part) // the controller may have just elected it; let the caller see that
 	}
 	return err
@@ -224,6 +223,23 @@ func (a *Admin) ElectUnclean(ctx context.Context, topic string, p int32, leader 
 			"topic", topic, "partition", p, "leader", leader, "isr", state.ISR)
 	}
 	return err
+}
+
+// proposeHandover is ProposeAndAwait for a command that may replace the leader of one partition.
+func (a *Admin) proposeHandover(ctx context.Context, op string, cmd meta.Command) error {
+	for {
+		a.replicas.Yield(ctx, cmd)
+		res, err := a.meta.Propose(ctx, cmd)
+		if err != nil {
+			return fmt.Errorf("%s: %w", op, err)
+		}
+		if err := a.meta.AwaitIndex(ctx, res.Index); err != nil {
+			return fmt.Errorf("%s: %w: %w", op, domain.ErrOutcomeUnknown, err)
+		}
+		if !res.More {
+			return nil
+		}
+	}
 }
 
 // ProposeInChunks proposes a command again as long as its result has More set, and waits until

@@ -32,8 +32,7 @@ func (a *Admin) ReassignThrottled(
 		return domain.PartitionInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
 	cmd := &meta.ReassignPartition{TopicID: e.Topic.ID, Partition: p, Target: replicas, Throttle: throttle}
-	a.replicas.Yield(ctx, cmd)
-	if err := a.meta.ProposeAndAwait(ctx, op, cmd); err != nil {
+	if err := a.proposeHandover(ctx, op, cmd); err != nil {
 		return domain.PartitionInfo{}, err
 	}
 	return a.replicas.Partition(ctx, topic, p)
@@ -50,8 +49,7 @@ func (a *Admin) CancelReassign(ctx context.Context, topic string, p int32) (doma
 	if len(part.State().Target) > 0 {
 		op := fmt.Sprintf("cancel reassignment of %s/%d", topic, p)
 		cmd := &meta.ReassignPartition{TopicID: e.Topic.ID, Partition: p}
-		a.replicas.Yield(ctx, cmd)
-		err := a.meta.ProposeAndAwait(ctx, op, cmd)
+		err := a.proposeHandover(ctx, op, cmd)
 		if err != nil && !errors.Is(err, meta.ErrConflict) { // a conflict: it has just completed
 			return domain.PartitionInfo{}, err
 		}

@@ -22,14 +22,14 @@ const (
 )
 
 // Yield lets the leaders that a command will replace finish their appends in flight, so that
-// none of those has an unknown outcome. Call it just before proposing the command.
+// none of those has an unknown outcome. Call it just before proposing the command, and repeat both while Result.More is set.
 func (h *Replicas) Yield(ctx context.Context, cmd meta.Command) {
 	if h.nodes.Peers == nil {
 		return
 	}
 	var list []forward.Handover
 	h.meta.View(func(img *meta.Image) {
-		for _, h := range meta.Handovers(img, cmd) {
+		for _, h := range meta.PrepareHandovers(img, cmd) {
 			list = append(list, forward.Handover{ID: domain.LogID(h.TopicID, h.Partition), Leader: h.Leader})
 		}
 	})
