@@ -251,7 +251,7 @@ func (t *trial) startProxy(ctx context.Context, name, address string, streams cl
 		for round := 0; ctx.Err() == nil; round++ {
 			// In a fixed order, a partition's writes would all go to the same node.
 			for _, partition := range rand.Perm(trialPartitions) {
-				t.running.Go(func() { writeOnce(ctx, writer, address, round*trialPartitions+partition) })
+				t.running.Go(func() { writeOnce(ctx, writer, proxy, round*trialPartitions+partition) })
 				time.Sleep(writeInterval)
 			}
 		}
@@ -259,11 +259,13 @@ func (t *trial) startProxy(ctx context.Context, name, address string, streams cl
 	return nil
 }
 
-func writeOnce(ctx context.Context, c *observed, address string, n int) {
+// writeOnce adds an error to the log of the proxy.
+func writeOnce(ctx context.Context, c *observed, proxy *process, n int) {
 	defer time.AfterFunc(10*time.Second, func() { c.note(&c.slow) }).Stop()
-	url := fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d/records", address, topicWritten, n%trialPartitions)
+	url := fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d/records", proxy.address, topicWritten, n%trialPartitions)
 	if _, err := send(ctx, http.MethodPost, url, "text/plain", fmt.Append(nil, c.id, " ", n)); err != nil {
 		c.note(&c.errors)
+		fmt.Fprintln(proxy.log, time.Now().Format("15:04:05.000"), c.id, "error", err)
 		return
 	}
 	c.succeed(n)
