@@ -237,15 +237,12 @@ func (t *trial) startProxy(ctx context.Context, name, address string, streams cl
 		return err
 	}
 	writer := t.addClient(name+" writes", classProxyWrite, false)
-	// The streams open one at a time and before the writes start, so that the proxy gives one to each node.
-	for range clusterSize {
+	// Even if the proxy chooses nodes at random, the victim gets one of twelve streams in 99% of the trials.
+	for range 12 {
 		c := t.addClient(name+" streams", streams, true)
 		t.running.Go(func() {
 			followEvents(ctx, c, "http://"+address+"/v1/topics/"+topicRead+"/records?format=messages&from=earliest")
 		})
-		if err := await(ctx, "a stream through "+name, func(context.Context) (bool, error) { return len(c.until(time.Now())) > 0, nil }); err != nil {
-			return err
-		}
 	}
 	t.running.Go(func() {
 		for round := 0; ctx.Err() == nil; round++ {
