@@ -298,8 +298,10 @@ func TestStorageCheckFromEveryNode(t *testing.T) {
 		}
 	}
 	check("", "", "does not see the objects of node 1", "--object-store")
-	if left := s.Objects(); len(left) > 0 {
-		t.Errorf("left %v", left)
+	for key := range s.Objects() {
+		if !strings.HasPrefix(key, "shared/"+c.Nodes[0].Broker.Cluster().ClusterID+"/") { // the continuous backup may have begun
+			t.Errorf("the check left %s", key)
+		}
 	}
 	s.Intercept(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { s3test.Fail(w, 404, "NoSuchBucket", "") })
 	c.Stop(c.Nodes[3])
