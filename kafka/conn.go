@@ -79,7 +79,7 @@ func newConn(k *Listener, nc net.Conn, via server.Via) *conn {
 
 // run serves the connection until it closes.
 func (c *conn) run() {
-	defer c.k.ext.exclusion.AfterExcluded(c.closeExcluded)()
+	defer c.k.ext.exclusion.AfterExcluded(c.beginExclusion)()
 	err := c.read()
 	c.recordEnd(err)
 	close(c.queue)

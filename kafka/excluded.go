@@ -30,10 +30,30 @@ func (neverExcluded) LeaderInDoubt(string, int32) bool { return false }
 // client that has no other node the time to send its other requests.
 const lookupGrace = time.Second
 
-// closeExcluded closes a connection so that its client asks another node.
-func (c *conn) closeExcluded() {
+// responseGrace is how long the requests in flight get for their responses when the exclusion begins.
+const responseGrace = 500 * time.Millisecond
+
+// closeExcluded closes a connection after its responses, so that its client asks another node. It reports
+// false if the connection was already closing.
+func (c *conn) closeExcluded() bool {
+	if c.draining.Load() {
+		return false
+	}
 	c.k.metrics.closed.WithLabelValues("cut_off").Inc()
-	c.abort()
+	c.drain()
+	return true
+}
+
+// beginExclusion also ends the requests that would wait for long, such as a JoinGroup.
+func (c *conn) beginExclusion() {
+	if !c.closeExcluded() {
+		return
+	}
+	select {
+	case <-time.After(responseGrace):
+		c.abort()
+	case <-c.ctx.Done():
+	}
 }
 
 // limitLookups follows a request for a leader or a coordinator. If a client keeps sending those to an excluded node,
@@ -44,9 +64,8 @@ func (c *conn) limitLookups(received time.Time) {
 		c.firstLookup = time.Time{}
 	case c.firstLookup.IsZero():
 		c.firstLookup = received
-	case received.Sub(c.firstLookup) >= lookupGrace && !c.draining.Load():
-		c.k.metrics.closed.WithLabelValues("cut_off").Inc()
-		c.drain()
+	case received.Sub(c.firstLookup) >= lookupGrace:
+		c.closeExcluded()
 	}
 }
 
@@ -71,5 +90,6 @@ func (c *conn) withdrawLeaders(resp *kmsg.MetadataResponse) {
 	}
 	if withdrawn > 0 && kept == 0 {
 		c.closeExcluded()
+		c.abort()
 	}
 }

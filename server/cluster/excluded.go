@@ -16,16 +16,29 @@ import (
 //
 // In between, as during the election of a controller, it waits.
 
-// unreachableChecks is after how many checks without a response an excluded node stops waiting for a peer.
-const unreachableChecks = 8
+const (
+	// unreachableChecks is after how many checks without a response an excluded node stops waiting for a peer.
+	unreachableChecks = 8
+	// idleChecks is for how many checks new metadata shows that a majority is up.
+	idleChecks = 6
+)
 
 // exclusion is the evidence that the cluster continues without this node.
 type exclusion struct {
-	excluded atomic.Bool
-	fenced   atomic.Bool // the reason is a peer's report
+	verdict atomic.Pointer[verdict] // nil: the node is not excluded
 	// reported is the latest index of the metadata log at which a peer has seen this node fenced.
 	reported atomic.Uint64
+
+	// Only checkReach uses the fields below.
 	previous uint64 // reported at the previous check
+	applied  uint64 // the index of the metadata log at the previous check
+	idle     int    // checks since that index has changed
+}
+
+// verdict says that the node is excluded until it has applied an index of the metadata log.
+type verdict struct {
+	until  uint64
+	fenced bool // the reason is a peer's report
 }
 
 func (c *Cluster) session() time.Duration { return time.Duration(c.rules.SessionMs) * time.Millisecond }
@@ -42,10 +55,20 @@ func (c *Cluster) Leased() bool {
 
 // Excluded reports whether the cluster may have continued without this node. The node cannot tell a cut
 // from the failure of a majority, so it must keep serving the partitions whose replicas it reaches.
-func (c *Cluster) Excluded() bool { return c.exclusion.excluded.Load() }
+func (c *Cluster) Excluded() bool { return c.currentVerdict() != nil }
 
 // KnownFenced reports whether the node is Excluded because a peer has seen it fenced. It then leads nothing.
-func (c *Cluster) KnownFenced() bool { return c.exclusion.fenced.Load() }
+func (c *Cluster) KnownFenced() bool {
+	v := c.currentVerdict()
+	return v != nil && v.fenced
+}
+
+func (c *Cluster) currentVerdict() *verdict {
+	if v := c.exclusion.verdict.Load(); v != nil && c.o.Metadata.Status().Applied < v.until {
+		return v
+	}
+	return nil
+}
 
 // Reachable reports whether a node that is not fenced has responded in the last two seconds.
 func (c *Cluster) Reachable(node int32) bool { return reachable(c.reached(), node) }
@@ -55,19 +78,29 @@ func reachable(reached map[int32]reach, node int32) bool {
 	return known && (r.quiet < unreachableChecks || r.responded())
 }
 
-// findExclusion returns the next values of KnownFenced and Excluded, after a check of the connections.
-func (c *Cluster) findExclusion(reached map[int32]reach) (fenced, excluded bool) {
+// findExclusion follows a check of the connections. It returns nil if the node is not excluded.
+func (c *Cluster) findExclusion(reached map[int32]reach) *verdict {
 	x, status := &c.exclusion, c.o.Metadata.Status()
 	isolated := c.IsolatedFor() > max(isolatedAfter, c.session())
+	x.idle++
+	if x.applied != status.Applied {
+		x.applied, x.idle = status.Applied, 0
+	}
 	// A node whose disk works gets until the next check to apply the index of a report.
 	overdue := x.previous
 	x.previous = x.reported.Load()
 	if !c.o.Healthy() {
 		overdue = x.previous
 	}
-	fenced = status.Applied < overdue && (isolated || !c.fenced(c.o.Node))
+	if status.Applied < overdue && (isolated || !c.fenced(c.o.Node)) {
+		return &verdict{until: overdue, fenced: true}
+	}
+	// After a cut, new metadata can arrive before any response does.
 	lost := slices.DeleteFunc(slices.Clone(status.Voters), func(id meta.NodeID) bool { return id == c.o.Node || reachable(reached, id) })
-	return fenced, fenced || isolated && 2*len(lost) >= max(len(status.Voters), 1)
+	if isolated && x.idle >= idleChecks && 2*len(lost) >= max(len(status.Voters), 1) {
+		return &verdict{until: status.Applied + 1}
+	}
+	return nil
 }
 
 // noteFenced takes a peer's response to a heartbeat or an echo. Earlier releases do not report the fencing.

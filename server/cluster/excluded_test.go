@@ -12,19 +12,20 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// appliedTen is the metadata of a node that has applied ten entries.
-type appliedTen struct {
+// appliedUpTo is metadata with a fixed status.
+type appliedUpTo struct {
 	*registry
-	voters []meta.NodeID
+	voters  []meta.NodeID
+	applied uint64
 }
 
-func (m appliedTen) Status() raft.Status { return raft.Status{Applied: 10, Voters: m.voters} }
+func (m appliedUpTo) Status() raft.Status { return raft.Status{Applied: m.applied, Voters: m.voters} }
 
 func newNodeOne(t *testing.T, voters ...meta.NodeID) (*Cluster, *registry) {
 	md := &registry{image: meta.NewImage()}
 	md.must(t, &meta.RegisterBroker{ID: 1, Incarnation: meta.ID{1}, Directory: meta.ID{1}, Peer: "p"})
 	c := New(Options{
-		Node: 1, Endpoint: silentEndpoint{}, Metadata: appliedTen{md, voters}, Logger: slog.New(slog.DiscardHandler),
+		Node: 1, Endpoint: silentEndpoint{}, Metadata: appliedUpTo{md, voters, 10}, Logger: slog.New(slog.DiscardHandler),
 		Healthy: func() bool { return true },
 	})
 	t.Cleanup(c.Close)
@@ -89,6 +90,7 @@ func TestExclusion(t *testing.T) {
 		"a node that shuts down": {voters: three, reached: []meta.NodeID{2}, fencedAt: 11, knowsFencing: true},
 	} {
 		c, md := newNodeOne(t, tc.voters...)
+		c.exclusion.applied, c.exclusion.idle = 10, idleChecks
 		c.o.Healthy = func() bool { return !tc.diskHung }
 		c.heard.Store(new(time.Now().Add(-tc.heardAgo)))
 		c.noteFenced(append(binary.BigEndian.AppendUint64(nil, tc.fencedAt), 1))
@@ -104,9 +106,14 @@ func TestExclusion(t *testing.T) {
 			reached[id] = reach{}
 		}
 		for i, want := range []result{tc.first, tc.second} {
-			if fenced, excluded := c.findExclusion(reached); (result{fenced, excluded}) != want {
-				t.Errorf("%s, check %d: fenced %t, excluded %t", name, i+1, fenced, excluded)
+			c.exclusion.verdict.Store(c.findExclusion(reached))
+			if got := (result{c.KnownFenced(), c.Excluded()}); got != want {
+				t.Errorf("%s, check %d: %+v", name, i+1, got)
 			}
+		}
+		c.o.Metadata = appliedUpTo{md, tc.voters, 11}
+		if c.Excluded() || c.findExclusion(reached) != nil {
+			t.Errorf("%s: still excluded after new metadata", name)
 		}
 	}
 }

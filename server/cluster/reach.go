@@ -33,7 +33,7 @@ type reach struct {
 	ping     chan error // receives the result of the ping; nil: none is in flight
 	pingSlow bool       // it has outlasted a check
 	refused  bool       // the last ping found no process at the node's address
-	silent   bool       // see Silent
+	lost     bool       // this node is excluded, and has stopped waiting for the node
 }
 
 // responded reports whether the node has responded since the last check.
@@ -84,19 +84,18 @@ func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {
 		now[n.ID] = r
 	}
 	c.disconnection.note(c.looksDisconnected(nodes, now))
-	fenced, excluded := c.findExclusion(now)
+	verdict := c.findExclusion(now)
 	for id, r := range now {
 		// An excluded node would not learn of a failover, so it does not wait for one.
-		lost := excluded && r.quiet >= unreachableChecks && !r.refused
-		if lost && !r.silent {
+		lost := verdict != nil && r.quiet >= unreachableChecks && !r.refused
+		if lost && !r.lost {
 			stuck = append(stuck, r.caller)
 		}
-		r.silent = lost || r.hanging >= silentChecks
+		r.lost = lost
 		now[id] = r
 	}
 	c.reach.Store(&now) // first, so that the calls that fail next are not retried
-	c.exclusion.fenced.Store(fenced)
-	c.exclusion.excluded.Store(excluded)
+	c.exclusion.verdict.Store(verdict)
 	for _, caller := range stuck {
 		caller.Disconnect()
 	}
@@ -114,5 +113,5 @@ func (c *Cluster) reached() map[int32]reach {
 // or for two if this node is Excluded. Another call would only wait too. A node that refuses connections is not silent.
 func (c *Cluster) Silent(node int32) bool {
 	r := c.reached()[node]
-	return r.silent && !r.responded()
+	return (r.hanging >= silentChecks || r.lost && c.Excluded()) && !r.responded()
 }
