@@ -58,6 +58,8 @@ type Deps struct {
 	// ReadOnly reports whether the cluster is a standby or is fenced. Connections and live streams are then short,
 	// so that clients follow an address that moves to the other cluster. Optional.
 	ReadOnly func() bool
+	// Replaced reports whether the cluster has replaced this node, which lacks the metadata about that. Optional.
+	Replaced func() bool
 	// Takeovers returns the promotions of standbys that the cluster has passed through. Optional.
 	Takeovers func() server.Takeovers
 	// Transactions are those of the cluster. Nil: there are none.
@@ -131,6 +133,7 @@ type Check struct {
 // Server holds what the handlers share. Its only state is a cache of header values and the slots of searches.
 type Server struct {
 	readOnly     func() bool
+	replaced     func() bool // optional
 	takeovers    func() server.Takeovers
 	broker       Broker
 	writer       write.Writer
@@ -198,7 +201,7 @@ func newServer(d Deps) *Server {
 	}
 	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
 	return &Server{
-		readOnly: d.ReadOnly, takeovers: d.Takeovers,
+		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},

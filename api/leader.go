@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -120,6 +121,15 @@ func (s *Server) requireTopicLeader(r *http.Request, t server.Topic) error {
 			l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
 			return write.NotLeader(l.Node, s.targetOf(r, &l).URL())
 		}
+	}
+	return nil
+}
+
+// requireCurrentLeaders rejects a poll or a receive at a node that does not learn of new leaders. These requests skip
+// partitions that are unavailable, so the records of the other partitions would keep the client here.
+func (s *Server) requireCurrentLeaders() error {
+	if s.replaced != nil && s.replaced() {
+		return problem.Errorf(problem.CodeNotReady, "the cluster has replaced this node, which does not know the current leaders; retry at another node")
 	}
 	return nil
 }

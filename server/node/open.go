@@ -150,7 +150,7 @@ func (n *Node) serve() {
 	deps := api.Deps{
 		Broker: n.broker, Groups: n.groupFront(), Transactions: n.front, Logger: n.log, Registry: n.registry, Gatherer: n.registry,
 		Security: judge, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
-		AllowedOrigins: n.cfg.AllowedOrigins, Ready: n.checks, LoadHistory: n.history.list,
+		AllowedOrigins: n.cfg.AllowedOrigins, Ready: n.checks, Replaced: n.peers.cluster.KnownFenced, LoadHistory: n.history.list,
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, TracePolling: n.cfg.TracePolling, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),

@@ -167,6 +167,11 @@ func TestLeaderWithAHungDiskGetsOutOfTheWay(t *testing.T) {
 	defer rule.Remove()
 	wantOutcome(t, "a write that waited for the disk", inBackground(t, hung, writeT, "held"), http.StatusGatewayTimeout, "unknown")
 	wantOutcome(t, "a later write", inBackground(t, hung, writeT, "rejected"), http.StatusServiceUnavailable, "not_applied")
+	for _, request := range []string{"POST /v1/groups/g/poll", "POST /v1/queues/q/receive"} {
+		if status, body := inBackground(t, hung, request, `{"topics":["t"]}`, "Content-Type: application/json")(); !strings.Contains(body, `"not_ready"`) {
+			t.Errorf("%s: %d %s", request, status, body)
+		}
+	}
 	idle.wantClosed()
 	if got := dialKafka(t, hung).leaders("t"); got != nil {
 		t.Errorf("the node names the leaders %v", got)
