@@ -134,6 +134,7 @@ func TestRetryForLimitsAWriteToNodesThatHang(t *testing.T) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})
+		defer app.Close()
 		_, err := app.Topic("t").Write(t.Context(), Message{Value: 1})
 		if !errors.Is(err, ErrGaveUp) || !errors.Is(err, ErrUnknownOutcome) || time.Since(began) != 4*time.Second || len(hosts) != 2 || len(keys) != 1 {
 			t.Errorf("after %v, with %v at %v: %v", time.Since(began), keys, hosts, err)

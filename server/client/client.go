@@ -28,6 +28,7 @@
 //
 // A client with several addresses checks the readiness of a node every second while a request waits for it. If two checks
 // fail and another node confirms that the node is down, all requests to it end, and new requests go to the other node.
+// Before a change that is not safe to repeat, the client reads the cluster at an address that has not responded yet.
 package client
 
 import (
@@ -87,8 +88,11 @@ func (c *Client) Through(rt http.RoundTripper) *Client {
 // Server is the address that requests go to now.
 func (c *Client) Server() string { return c.nodes.current().String() }
 
-// Close ends idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close ends idle connections, and the checks of nodes for which no request waits.
+func (c *Client) Close() {
+	c.nodes.stopIdleChecks()
+	c.http.CloseIdleConnections()
+}
 
 // Path joins escaped path segments below /v1.
 func Path(segments ...string) string {
@@ -146,6 +150,9 @@ func (c *Client) callWithHeader(ctx context.Context, method, path string, header
 
 // exchange sends a body as it is, and decodes the JSON response into out.
 func (c *Client) exchange(ctx context.Context, method, path string, header http.Header, body io.Reader, out any) error {
+	if !isRepeatable(method, header) {
+		c.findNode(ctx)
+	}
 	req, err := c.request(ctx, method, path, nil, body)
 	if err != nil {
 		return err

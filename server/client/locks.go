@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -18,6 +19,11 @@ const (
 	minAckRetry = 6 * time.Second
 	// oldNodeTime is how long a worker omits the fields that a node of 0.4.0 has rejected.
 	oldNodeTime = time.Minute
+	// restartLock is the least time for which a lock lasts after its node has started again.
+	restartLock = 5 * time.Second
+	// A worker counts the cluster's nodes when a job has run for countAfter, at most once in countEvery.
+	countAfter = time.Second
+	countEvery = time.Minute
 )
 
 var (
@@ -32,6 +38,8 @@ type locks struct {
 	duration    time.Duration
 	attemptTime time.Duration // of a receive, after its wait
 	oldSeen     atomic.Pointer[time.Time]
+	counted     atomic.Pointer[time.Time]
+	singleNode  atomic.Bool // the cluster has one node, and the client has one address
 }
 
 // compatibly calls send, and again with old set if a node does not know a field.
@@ -73,6 +81,11 @@ func (l *locks) hold(ctx context.Context, receipt string, lost func(error)) (sto
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
+		if retry.Sleep(ctx, countAfter) {
+			l.countNodes(ctx)
+		}
+	})
+	renewer.Go(func() {
 		if err := l.renew(ctx, receipt); ctx.Err() == nil {
 			lost(fmt.Errorf("%w: %w", ErrLockLost, err))
 		}
@@ -83,21 +96,53 @@ func (l *locks) hold(ctx context.Context, receipt string, lost func(error)) (sto
 	}
 }
 
-// renew extends a lock until ctx ends or the lock is lost. A lock that could not be renewed in time counts as lost,
-// because another worker may hold the record by then.
+// countNodes learns whether the cluster has a single node. Otherwise a refusal says nothing about the other nodes.
+func (l *locks) countNodes(ctx context.Context) {
+	c, last := l.retrier.Client, l.counted.Load()
+	if !c.nodes.onlyOne() || last != nil && time.Since(*last) < countEvery || !l.counted.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	if view, err := c.view(ctx, c.Server()); err == nil {
+		l.singleNode.Store(len(view.Nodes) == 1)
+	}
+}
+
+func isRestarting(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || isCode(err, "shutting_down") || isCode(err, "not_ready")
+}
+
+// renew extends a lock until ctx ends or the lock is lost.
 func (l *locks) renew(ctx context.Context, receipt string) error {
 	acks := Acks{Renew: []Renew{{Receipt: receipt, LockMs: l.duration.Milliseconds()}}}
-	for renewed := time.Now(); ; {
+	for renewed := time.Now(); ; renewed = time.Now() {
 		if !retry.Sleep(ctx, l.duration/renewalsPerLock) {
 			return ctx.Err()
 		}
-		locked, cancel := context.WithDeadline(ctx, renewed.Add(l.duration))
-		err := l.ack(locked, acks)
-		cancel()
-		if err != nil {
+		if err := l.renewBy(ctx, acks, renewed.Add(l.duration)); err != nil {
 			return err
 		}
-		renewed = time.Now()
+	}
+}
+
+// renewBy fails at the deadline, because another worker may hold the record by then. The deadline moves while the
+// cluster's only node restarts, because that node keeps the lock.
+func (l *locks) renewBy(ctx context.Context, acks Acks, deadline time.Time) error {
+	for {
+		var keptUntil time.Time
+		locked, cancel := context.WithDeadline(ctx, deadline)
+		err := l.ackObserved(locked, acks, func(err error) {
+			if l.singleNode.Load() && isRestarting(err) {
+				keptUntil = time.Now().Add(restartLock)
+			}
+		})
+		late := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrGaveUp)
+		cancel()
+		if !late || !time.Now().Before(keptUntil) {
+			return err
+		}
+		if keptUntil.After(deadline) {
+			deadline = keptUntil
+		}
 	}
 }
 
@@ -150,6 +195,11 @@ func (l *locks) ackAtNewNode(ctx context.Context, acks Acks) (err error) {
 
 // ack sends one acknowledgment, and retries while the cluster is unavailable.
 func (l *locks) ack(ctx context.Context, acks Acks) error {
+	return l.ackObserved(ctx, acks, func(error) {})
+}
+
+// ackObserved is ack, and passes the error of each failed request to failed.
+func (l *locks) ackObserved(ctx context.Context, acks Acks, failed func(error)) error {
 	var expired bool
 	err := l.retrier.doFor(ctx, max(l.retrier.For, minAckRetry), func(context.Context) error {
 		attempt := ctx
@@ -161,6 +211,7 @@ func (l *locks) ack(ctx context.Context, acks Acks) error {
 		results, err := l.retrier.Client.ackOnce(attempt, l.queue, acks)
 		switch {
 		case err != nil:
+			failed(err)
 			return err
 		case len(results) != 1:
 			return fmt.Errorf("the response has %d results for one receipt", len(results))

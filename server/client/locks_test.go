@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,6 +53,43 @@ func TestWorkerKeepsItsLockIfARenewalHangs(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestLockOutlastsItsDeadlineOnlyWhileASingleNodeRestarts(t *testing.T) {
+	for name, tc := range map[string]struct {
+		nodes   string
+		failure error
+		lost    bool
+	}{
+		"a single node refuses":      {"{}", syscall.ECONNREFUSED, false},
+		"a single node is cut off":   {"{}", syscall.EHOSTUNREACH, true},
+		"one of three nodes refuses": {"{},{},{}", syscall.ECONNREFUSED, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				api, err := New("")
+				if err != nil {
+					t.Fatal(err)
+				}
+				api = api.Through(transportFunc(func(r *http.Request) (*http.Response, error) {
+					if since := time.Since(start); since > 5*time.Second && since < 2*time.Minute {
+						return nil, &net.OpError{Op: "dial", Err: tc.failure}
+					}
+					body := strings.NewReader(`{"results":[{"status":"ok"}],"nodes":[` + tc.nodes + `]}`)
+					return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
+				}))
+				var lost atomic.Bool
+				w := &locks{duration: 30 * time.Second, retrier: &Retrier{Client: api, For: time.Minute}}
+				stop := w.hold(t.Context(), "receipt", func(error) { lost.Store(true) })
+				time.Sleep(3 * time.Minute)
+				stop()
+				if lost.Load() != tc.lost {
+					t.Errorf("lost: %t, want %t", lost.Load(), tc.lost)
+				}
+			})
+		})
+	}
 }
 
 func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {

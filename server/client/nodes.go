@@ -86,6 +86,9 @@ func (n *nodes) several() bool {
 	return len(n.given)+len(n.told) > 1
 }
 
+// onlyOne reports whether the client was given a single address.
+func (n *nodes) onlyOne() bool { return len(n.given) == 1 }
+
 // belongs reports whether a description is of the client's cluster, as far as that is known.
 func (n *nodes) belongs(c Cluster) bool {
 	n.mu.Lock()
@@ -126,6 +129,7 @@ func (n *nodes) answered(at *url.URL, c Cluster) error {
 		return fmt.Errorf("%w at %s", ErrOtherCluster, at.Redacted())
 	}
 	n.now, n.cluster, n.told = at, c.ClusterID, nil
+	n.watchOf(at.String()).node = c.NodeID
 	for i := range c.Nodes {
 		u := url.URL{Scheme: at.Scheme, Host: c.Nodes[i].HTTP}
 		same := func(v *url.URL) bool { return v.Host == u.Host }
@@ -226,12 +230,15 @@ func origin(req *http.Request) string {
 	return at
 }
 
+func isRepeatable(method string, header http.Header) bool {
+	return method == http.MethodGet || header.Get("Idempotency-Key") != ""
+}
+
 // elsewhere sends a request to another node if its node did not take it, or is down and the request is safe to repeat.
 func (c *Client) elsewhere(req *http.Request, failure error) (*http.Response, error) {
 	at := origin(req)
 	failed := unreachable(at, failure)
-	repeatable := req.Method == http.MethodGet || req.Header.Get("Idempotency-Key") != ""
-	safe := errors.Is(failed, ErrNoNode) || errors.Is(failed, errNodeDown) && repeatable
+	safe := errors.Is(failed, ErrNoNode) || errors.Is(failed, errNodeDown) && isRepeatable(req.Method, req.Header)
 	if !safe || !c.nodes.several() || req.Body != nil && req.GetBody == nil {
 		return nil, failed
 	}

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
 	"slices"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -26,17 +27,21 @@ const (
 	missesToLeave = 2
 	// avoidTime is how long the other addresses are preferred to an address that was left.
 	avoidTime = 30 * time.Second
+	// findTime bounds the search for a node that responds. It leaves time for the cluster to report a node as down.
+	findTime = 10 * time.Second
 )
 
 // errNodeDown ends the requests to a node that the client leaves.
-var errNodeDown = errors.New("the node is down, according to another node")
+var errNodeDown = errors.New("the address failed its readiness checks while a node is down")
 
 // watch holds the requests in flight at one address. The mutex of nodes guards it.
 type watch struct {
-	flights map[*flight]struct{}
-	stop    func() // ends the goroutine that runs while there are flights, and waits for it
-	misses  int    // readiness checks that have failed in a row
-	left    time.Time
+	flights   map[*flight]struct{}
+	stop      func() // ends the checks and waits for them; nil while there are none
+	misses    int    // readiness checks that have failed in a row, and the check in progress
+	left      time.Time
+	node      int32 // the id that the address has last told, or 0
+	responded bool  // to any request of this client
 }
 
 // flight is a request, until its response is closed.
@@ -57,10 +62,10 @@ func (c *Client) send(at string, req *http.Request) (*http.Response, error) {
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	resp, err := c.http.Do(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err == nil {
-		resp.Body = &watchedBody{resp.Body, end}
+		resp.Body = &watchedBody{resp.Body, func() { end(true) }}
 		return resp, nil
 	}
-	end()
+	end(false)
 	switch {
 	case !errors.Is(context.Cause(ctx), errNodeDown):
 		return nil, err
@@ -82,59 +87,89 @@ func (b *watchedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// track has an address checked until its last flight has ended.
-func (c *Client) track(at string, f *flight) (end func()) {
+// findNode moves from a silent node with a harmless request, before a change that could not be repeated elsewhere.
+// Otherwise a program that makes one change would fail at its first address in every run.
+func (c *Client) findNode(ctx context.Context) {
+	at := c.Server()
+	if !c.nodes.several() || c.nodes.hasResponded(at) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, findTime)
+	defer cancel()
+	// The change reports its own errors.
+	if view, err := c.Cluster(ctx); err == nil && c.Server() == at {
+		c.nodes.identify(at, view)
+	}
+}
+
+// track has an address checked while a flight waits. If the last flight gets no response, checks that have begun
+// continue, so that callers with short deadlines also leave the node.
+func (c *Client) track(at string, f *flight) (end func(responded bool)) {
 	n := c.nodes
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := n.watches[at]
-	if w == nil {
-		w = &watch{flights: map[*flight]struct{}{}}
-		n.watches[at] = w
-	}
-	if len(w.flights) == 0 {
+	w := n.watchOf(at)
+	if w.stop == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
 		// Most requests end before the timer, and so start no goroutine.
 		timer := time.AfterFunc(slowAfter, func() {
 			defer close(done)
+			defer cancel()
 			c.checkWhileSlow(ctx, at, w)
 		})
 		w.stop = func() {
 			cancel()
+			n.mu.Unlock()
+			defer n.mu.Lock()
 			if !timer.Stop() {
 				<-done
 			}
 		}
 	}
 	w.flights[f] = struct{}{}
-	return sync.OnceFunc(func() {
+	return func(responded bool) {
 		f.cancel(nil)
 		n.mu.Lock()
+		defer n.mu.Unlock()
 		delete(w.flights, f)
-		last, stop := len(w.flights) == 0, w.stop
-		n.mu.Unlock()
-		if last {
-			stop()
+		w.responded = w.responded || responded
+		if responded || w.misses == 0 {
+			w.stopIfIdle()
 		}
-	})
+	}
+}
+
+// stopIfIdle ends the checks if no flight waits. The caller holds the mutex, which is released during the wait.
+func (w *watch) stopIfIdle() {
+	if stop := w.stop; stop != nil && len(w.flights) == 0 {
+		w.stop, w.misses = nil, 0
+		stop()
+	}
+}
+
+// stopIdleChecks ends the checks that have outlasted their flights.
+func (n *nodes) stopIdleChecks() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, w := range slices.Collect(maps.Values(n.watches)) {
+		w.stopIfIdle()
+	}
 }
 
 func (c *Client) checkWhileSlow(ctx context.Context, at string, w *watch) {
-	for {
-		next := c.nodes.oldest(w).Add(slowAfter)
-		if now := time.Now(); !next.After(now) {
-			next = now.Add(checkTime)
+	for c.nodes.continues(ctx, w) {
+		next, due := c.nodes.beginCheck(ctx, w)
+		if due {
 			c.check(ctx, at, w)
 		}
-		if !retry.Sleep(ctx, time.Until(next)) || ctx.Err() != nil {
+		if !c.nodes.continues(ctx, w) || !retry.Sleep(ctx, time.Until(next)) {
 			return
 		}
 	}
 }
 
-// check leaves an address if its node is down. An address need not be the one that its node advertises, so a silent
-// address is taken for any node that is down.
+// check leaves an address if its node is down.
 func (c *Client) check(ctx context.Context, at string, w *watch) {
 	status := c.readiness(ctx, at)
 	if ctx.Err() != nil || c.nodes.noteCheck(w, status != 0 && status < http.StatusInternalServerError) < missesToLeave {
@@ -145,17 +180,54 @@ func (c *Client) check(ctx context.Context, at string, w *watch) {
 		if err != nil || view.Controller == 0 || !c.nodes.belongs(view) {
 			continue
 		}
-		down := slices.DeleteFunc(view.Nodes, func(n Node) bool { return n.Alive })
-		if len(down) > 0 && status != 0 {
-			if own, err := c.view(ctx, at); err == nil {
-				down = slices.DeleteFunc(down, func(n Node) bool { return n.ID != own.NodeID })
-			}
+		if status != 0 && slices.ContainsFunc(view.Nodes, isDown) {
+			_, _ = c.view(ctx, at) // An address that responds can tell its node's id.
 		}
-		if len(down) > 0 && ctx.Err() == nil {
+		if slices.ContainsFunc(c.nodes.candidates(at, view.Nodes), isDown) && ctx.Err() == nil {
 			c.nodes.leave(at, w, witness)
 		}
 		return
 	}
+}
+
+func isDown(n Node) bool { return !n.Alive }
+
+// candidates returns the nodes that may be at an address: the node whose id the address has told, or else the nodes
+// that advertise it, or else all. A wrong guess is not repeated at the witness, because the witness has told its id.
+func (n *nodes) candidates(at string, all []Node) []Node {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	id := n.watchOf(at).node
+	found := slices.DeleteFunc(slices.Clone(all), func(node Node) bool {
+		if id != 0 {
+			return node.ID != id
+		}
+		return !strings.HasSuffix(at, "//"+node.HTTP)
+	})
+	if len(found) == 0 {
+		return all
+	}
+	return found
+}
+
+// watchOf returns the watch of an address. The caller holds the mutex.
+func (n *nodes) watchOf(at string) *watch {
+	if n.watches[at] == nil {
+		n.watches[at] = &watch{flights: map[*flight]struct{}{}}
+	}
+	return n.watches[at]
+}
+
+func (n *nodes) identify(at string, view Cluster) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.watchOf(at).node = view.NodeID
+}
+
+func (n *nodes) hasResponded(at string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.watchOf(at).responded
 }
 
 // readiness returns the status of /readyz, or 0 if there is no response in time.
@@ -178,27 +250,48 @@ func (c *Client) readiness(ctx context.Context, at string) int {
 func (c *Client) view(ctx context.Context, at string) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	return requestCluster(ctx, at, c.http.Do)
+	view, err := requestCluster(ctx, at, c.http.Do)
+	if err == nil {
+		c.nodes.identify(at, view)
+	}
+	return view, err
 }
 
-// oldest returns when the longest wait began, or the present time if there is none.
-func (n *nodes) oldest(w *watch) time.Time {
+// continues reports whether a flight waits, or a first failed check needs a second. Otherwise the count starts again.
+func (n *nodes) continues(ctx context.Context, w *watch) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	oldest := time.Now()
+	if ctx.Err() != nil {
+		return false
+	}
+	if len(w.flights) == 0 && w.misses != 1 {
+		w.stop, w.misses = nil, 0
+	}
+	return w.stop != nil
+}
+
+// beginCheck reports whether a check is due, and when to ask again. A check counts as failed until it passes.
+func (n *nodes) beginCheck(ctx context.Context, w *watch) (next time.Time, due bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	next = now.Add(slowAfter)
 	for f := range w.flights {
-		if f.began.Before(oldest) {
-			oldest = f.began
+		if slow := f.began.Add(slowAfter); slow.Before(next) {
+			next = slow
 		}
 	}
-	return oldest
+	if ctx.Err() != nil || w.misses == 0 && next.After(now) {
+		return next, false
+	}
+	w.misses++
+	return now.Add(checkTime), true
 }
 
 // noteCheck returns how many checks in a row have failed.
 func (n *nodes) noteCheck(w *watch, passed bool) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w.misses++
 	if passed {
 		w.misses, w.left = 0, time.Time{}
 	}
@@ -209,13 +302,14 @@ func (n *nodes) noteCheck(w *watch, passed bool) int {
 func (n *nodes) leave(at string, w *watch, witness *url.URL) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w.left = time.Now()
+	w.left, w.misses = time.Now(), 0
 	if n.now.String() == at {
 		n.now = witness
 	}
 	for f := range w.flights {
 		f.cancel(errNodeDown)
 	}
+	clear(w.flights)
 }
 
 // witnesses returns the addresses that can be asked about at. The given addresses come before the learned ones.

@@ -23,6 +23,8 @@ type scriptedNodes struct {
 	downAfter                         time.Duration
 	takes                             time.Duration // for a write at a
 	status                            map[string]int
+	congested                         bool // a write takes that long at each address, and delays the checks there
+	advertised                        bool // the nodes advertise the addresses a, b and c
 
 	began time.Time
 	mu    sync.Mutex
@@ -57,6 +59,12 @@ func (s *scriptedNodes) RoundTrip(req *http.Request) (*http.Response, error) {
 	switch {
 	case host == s.frozen, host == s.unreachable:
 		takes = time.Hour
+	case s.congested && path == "/v1/x":
+		takes = s.takes
+	case s.congested && s.count(host+"/v1/x") > 0:
+		takes = time.Hour
+	case s.advertised && path == "/v1/cluster":
+		fmt.Fprint(w, `{"controller":2,"nodes":[{"id":1,"http":"a","alive":true},{"id":3,"http":"c","alive":false}]}`)
 	case path == "/readyz" && host == s.unready:
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case path == "/readyz":
@@ -64,7 +72,8 @@ func (s *scriptedNodes) RoundTrip(req *http.Request) (*http.Response, error) {
 		fmt.Fprint(w, `{"controller":0,"nodes":[{"id":1,"alive":false}]}`)
 	case path == "/v1/cluster":
 		down := s.down > 0 && time.Since(s.began) >= s.downAfter
-		fmt.Fprintf(w, `{"node_id":%d,"controller":3,"nodes":[{"id":%d,"alive":%t}]}`, host[0]-'a'+1, s.down, !down)
+		fmt.Fprintf(w, `{"node_id":%d,"controller":3,"nodes":[{"id":1,"alive":%t},{"id":2,"alive":%t},{"id":3,"alive":%t}]}`,
+			host[0]-'a'+1, !down || s.down != 1, !down || s.down != 2, !down || s.down != 3)
 	case s.status[host] != 0:
 		w.WriteHeader(s.status[host])
 	case host == "a":
@@ -85,16 +94,18 @@ func TestOnlyANodeThatIsDownIsLeft(t *testing.T) {
 		want  time.Duration
 		at    string
 	}{
-		"frozen":                         {&scriptedNodes{frozen: "a", down: 1}, 2500 * time.Millisecond, "b"},
-		"frozen and reported late":       {&scriptedNodes{frozen: "a", down: 1, downAfter: 3 * time.Second}, 3500 * time.Millisecond, "b"},
-		"unreachable":                    {&scriptedNodes{unreachable: "a", down: 1}, 2500 * time.Millisecond, "b"},
-		"cut off":                        {&scriptedNodes{unready: "a", takes: slow, down: 1}, 1500 * time.Millisecond, "b"},
-		"a silent witness":               {&scriptedNodes{frozen: "a", unreachable: "b", down: 1}, 3500 * time.Millisecond, "c"},
-		"slow":                           {&scriptedNodes{takes: slow}, slow, "a"},
-		"slow while another is down":     {&scriptedNodes{takes: slow, frozen: "b", down: 2}, slow, "a"},
-		"not ready, but another is down": {&scriptedNodes{takes: slow, unready: "a", down: 3}, slow, "a"},
-		"a witness that is cut off":      {&scriptedNodes{takes: slow, unready: "a", cut: "b"}, slow, "a"},
-		"silent, but alive":              {&scriptedNodes{frozen: "a"}, time.Hour, "a"},
+		"frozen":                          {&scriptedNodes{frozen: "a", down: 1}, 2500 * time.Millisecond, "b"},
+		"frozen and reported late":        {&scriptedNodes{frozen: "a", down: 1, downAfter: 3 * time.Second}, 3500 * time.Millisecond, "b"},
+		"unreachable":                     {&scriptedNodes{unreachable: "a", down: 1}, 2500 * time.Millisecond, "b"},
+		"cut off":                         {&scriptedNodes{unready: "a", takes: slow, down: 1}, 1500 * time.Millisecond, "b"},
+		"a silent witness":                {&scriptedNodes{frozen: "a", unreachable: "b", down: 1}, 3500 * time.Millisecond, "c"},
+		"slow":                            {&scriptedNodes{takes: slow}, slow, "a"},
+		"slow while another is down":      {&scriptedNodes{takes: slow, frozen: "b", down: 2}, slow, "a"},
+		"not ready, but another is down":  {&scriptedNodes{takes: slow, unready: "a", down: 3}, slow, "a"},
+		"a witness that is cut off":       {&scriptedNodes{takes: slow, unready: "a", cut: "b"}, slow, "a"},
+		"congested at its own address":    {&scriptedNodes{takes: slow, congested: true, advertised: true}, slow, "a"},
+		"congested at an unknown address": {&scriptedNodes{takes: slow, congested: true, down: 3}, slow + 2500*time.Millisecond, "b"},
+		"silent, but alive":               {&scriptedNodes{frozen: "a"}, time.Hour, "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -123,7 +134,9 @@ func TestAbandonedRequestIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				err := tt.nodes.client(t, "a,b,c").callWithHeader(t.Context(), http.MethodPost, "/v1/x", tt.header, 1, nil)
+				c := tt.nodes.client(t, "a,b,c")
+				c.nodes.watchOf("http://a").responded = true
+				err := c.callWithHeader(t.Context(), http.MethodPost, "/v1/x", tt.header, 1, nil)
 				if got := tt.nodes.count("b/v1/x"); got != tt.repeated || (err != nil) != tt.unknown || mayBeApplied(err) != tt.unknown {
 					t.Errorf("repeated %d times, want %d: %v", got, tt.repeated, err)
 				}
@@ -132,12 +145,48 @@ func TestAbandonedRequestIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 	}
 }
 
+func TestFirstChangeFindsANodeThatResponds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := &scriptedNodes{frozen: "a", down: 1}
+		c := nodes.client(t, "a,b,c")
+		err := errors.Join(c.Call(t.Context(), http.MethodPost, "/v1/x", nil, nil), c.Call(t.Context(), http.MethodPost, "/v1/x", nil, nil))
+		if err != nil || nodes.count("a/v1/x") != 0 || nodes.count("b/v1/x") != 2 || nodes.count("b/v1/cluster") != 2 {
+			t.Errorf("%v after %q", err, nodes.seen)
+		}
+	})
+}
+
+func TestCallsWithShortDeadlinesLeaveAFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := (&scriptedNodes{frozen: "a", down: 1}).client(t, "a,b,c")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := c.Call(ctx, http.MethodGet, "/v1/x", nil, nil)
+		time.Sleep(2 * time.Second)
+		if !errors.Is(err, context.DeadlineExceeded) || c.Server() != "http://b" {
+			t.Errorf("continues at %s after %v", c.Server(), err)
+		}
+	})
+}
+
+func TestFailedCheckDoesNotCountInALaterIncident(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := (&scriptedNodes{unready: "a", down: 1, takes: time.Second}).client(t, "a,b,c")
+		for range 2 {
+			if err := c.Call(t.Context(), http.MethodGet, "/v1/x", nil, nil); err != nil || c.Server() != "http://a" {
+				t.Errorf("continues at %s after %v", c.Server(), err)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 func TestRetriesAvoidTheNodeThatWasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := &scriptedNodes{frozen: "a", down: 1, status: map[string]int{"b": 503, "c": 503}}
 		r := Retrier{Client: nodes.client(t, "a,b,c"), For: 20 * time.Second}
 		err := r.Do(t.Context(), func(ctx context.Context) error { return r.Client.Call(ctx, http.MethodPost, "/v1/x", nil, nil) })
-		if !errors.Is(err, ErrGaveUp) || nodes.count("a/v1/x") != 1 || nodes.count("c/v1/x") < 5 {
+		if !errors.Is(err, ErrGaveUp) || nodes.count("a/v1/") != 1 || nodes.count("c/v1/x") < 5 {
 			t.Errorf("%v after %q", err, nodes.seen)
 		}
 	})

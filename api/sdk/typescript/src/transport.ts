@@ -62,6 +62,8 @@ const firstBackoffMs = 50;
 const maxBackoffMs = 2000;
 // Enough for a failover, and well below the 30 seconds after which Kubernetes kills a process.
 const maxStopMs = 10_000;
+// The limit of the search for a node that responds. It leaves time for the cluster to report a node as down.
+const findMs = 10_000;
 
 /** The attempts of one call: its deadline, its backoff, and whether any of them may have been applied. */
 export class Retries {
@@ -149,7 +151,7 @@ export class Transport {
     this.#current = this.servers[0] as string;
     const checks: Checks = {
       readiness: (server, signal) => this.#readiness(server, signal),
-      view: (server, signal) => this.#view(server, signal),
+      view: (server, signal) => this.view(server, signal),
       others: (server) => this.#others(server),
       move: (from, to) => this.#move(from, to),
     };
@@ -197,11 +199,19 @@ export class Transport {
   async send<T>(call: Call, options: RetryOptions = {}): Promise<Reply<T>> {
     for (const retries = new Retries(this, options); ; ) {
       try {
+        if (call.idempotent === false && this.#watches.get(this.#current)?.responded === false) await this.#findNode(options);
         return await this.attempt<T>(call, options);
       } catch (error) {
         await retries.after(error, call.idempotent);
       }
     }
+  }
+
+  /** Moves from a silent node with a harmless request. Otherwise a program that makes one change would fail in every run. */
+  async #findNode(options: CallOptions): Promise<void> {
+    const limits = { signal: options.signal, timeoutMs: this.timeoutWithin(findMs, options) };
+    // The change reports its own errors.
+    await this.attempt({ method: "GET", path: "/readyz", background: true }, limits, true).catch(() => {});
   }
 
   /** Deletes a resource. If it is gone after an attempt whose response was lost, the call has succeeded. */
@@ -298,6 +308,7 @@ export class Transport {
         // Following a redirect could send the credentials to another origin, or turn a write into a GET.
         const init = { method: call.method, headers, body, signal: scope.signal, redirect: "manual" } as const;
         const response = await suppressed(call.background || traceparent ? this.openTelemetry : undefined, () => fetch(url, init));
+        if (watch) watch.responded = true;
         if (!response.ok) throw responseError(response, await response.text());
         accepted = true;
         return { response, server, scope, startTimer, failure };
@@ -334,9 +345,13 @@ export class Transport {
     }
   }
 
-  async #view(server: string, signal: AbortSignal): Promise<ClusterView | undefined> {
+  /** Returns the cluster as an address describes it, or undefined if it does not do so in time. */
+  async view(server: string, signal: AbortSignal): Promise<ClusterView | undefined> {
     try {
-      return (await this.attempt<ClusterView>({ method: "GET", path: "/v1/cluster", server, background: true }, { signal, timeoutMs: checkMs })).body;
+      const { body } = await this.attempt<ClusterView>({ method: "GET", path: "/v1/cluster", server, background: true }, { signal, timeoutMs: checkMs });
+      const watch = this.#watches.get(server);
+      if (watch) watch.node = body.node_id;
+      return body;
     } catch (error) {
       if (error instanceof ChronikError) return undefined;
       throw error;
@@ -346,6 +361,7 @@ export class Transport {
   /** Aborts all calls with a ClosedError. */
   close(): void {
     this.scopes.close();
+    for (const watch of this.#watches.values()) watch.stop();
     this.#connections?.close?.();
     this.#connections = undefined;
   }

@@ -15,7 +15,7 @@ const avoidMs = 30_000;
 export interface ClusterView {
   node_id: number;
   controller: number;
-  nodes: { id: number; alive: boolean }[];
+  nodes: { id: number; http: string; alive: boolean }[];
 }
 
 /** What a watch needs from its client. */
@@ -30,14 +30,20 @@ export interface Checks {
   move(from: string, to: string): void;
 }
 
-/** The requests that wait for one address. It has a timer only while there are any. */
+/** The requests that wait for one address. Checks that have begun outlast an aborted request, so that calls with short deadlines also leave the node. */
 export class Watch {
+  /** The id that the address has last told. */
+  node: number | undefined;
+  /** Whether the address has responded to any request of this client. */
+  responded = false;
   readonly #server: string;
   readonly #checks: Checks;
   /** When each wait began, from the oldest. */
   readonly #waiting = new Map<Scope, number>();
+  /** It is also set during a check. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   #checking: AbortController | undefined;
+  /** The checks that have failed in a row, and the check in progress. */
   #misses = 0;
   #leftAt = -Infinity;
 
@@ -53,13 +59,18 @@ export class Watch {
   /** Aborts the scope if the node is found to be down while the scope's timer runs. */
   add(scope: Scope): void {
     if (scope.signal.aborted) return;
-    if (this.#waiting.size === 0) this.#stepAfter(slowAfterMs);
+    if (this.#timer === undefined) this.#stepAfter(slowAfterMs);
     this.#waiting.set(scope, performance.now());
     scope.onTimerStop = () => {
-      if (!this.#waiting.delete(scope) || this.#waiting.size > 0) return;
-      clearTimeout(this.#timer);
-      this.#checking?.abort();
+      if (this.#waiting.delete(scope) && this.#waiting.size === 0 && (this.#misses === 0 || !scope.signal.aborted)) this.stop();
     };
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+    this.#checking?.abort();
+    this.#timer = undefined;
+    this.#misses = 0;
   }
 
   #stepAfter(ms: number): void {
@@ -69,34 +80,49 @@ export class Watch {
   async #step(): Promise<void> {
     const now = performance.now();
     const [oldest = now] = this.#waiting.values();
-    if (now < oldest + slowAfterMs) return this.#stepAfter(oldest + slowAfterMs - now);
+    if (this.#misses === 0 && now < oldest + slowAfterMs) return this.#stepAfter(oldest + slowAfterMs - now);
+    this.#misses++;
     const { signal } = (this.#checking = new AbortController());
     // The requests report their own errors, such as those of a token function.
-    await this.#check(signal).catch(() => {});
-    if (!signal.aborted) this.#stepAfter(now + checkMs - performance.now());
+    const failed = await this.#check(signal).catch(() => false);
+    if (signal.aborted) return;
+    if (!failed) this.#misses = 0;
+    if (this.#waiting.size > 0 || this.#misses === 1) this.#stepAfter(now + checkMs - performance.now());
+    else this.stop();
   }
 
-  /** An address need not be the one that its node advertises, so a silent address is taken for any node that is down. */
-  async #check(signal: AbortSignal): Promise<void> {
+  /** Leaves the address if its node is down. Returns whether the readiness check has failed. */
+  async #check(signal: AbortSignal): Promise<boolean> {
     const status = await this.#checks.readiness(this.#server, signal);
-    this.#misses++;
-    if (status !== undefined && status < 500) [this.#misses, this.#leftAt] = [0, -Infinity];
-    if (this.#misses < missesToLeave) return;
+    if (status !== undefined && status < 500) {
+      this.#leftAt = -Infinity;
+      return false;
+    }
+    if (this.#misses < missesToLeave) return true;
     for (const witness of this.#checks.others(this.#server)) {
       const view = await this.#checks.view(witness, signal);
       if (!view?.controller) continue;
-      const down = view.nodes.filter(({ alive }) => !alive).map(({ id }) => id);
-      if (down.length === 0) return;
-      const own = status === undefined ? undefined : await this.#checks.view(this.#server, signal);
-      if (!own || down.includes(own.node_id)) this.#leave(witness);
-      return;
+      // An address that responds can tell its node's id.
+      if (status !== undefined && view.nodes.some(({ alive }) => !alive)) await this.#checks.view(this.#server, signal);
+      if (this.#candidates(view).some(({ alive }) => !alive)) this.#leave(witness);
+      break;
     }
+    return true;
+  }
+
+  /**
+   * Returns the nodes that may be at the address: the node whose id it has told, or else the nodes that advertise it, or
+   * else all. A wrong guess is not repeated at the witness, because the witness has told its id.
+   */
+  #candidates({ nodes }: ClusterView): ClusterView["nodes"] {
+    const found = nodes.filter(({ id, http }) => (this.node ? id === this.node : this.#server.endsWith(`//${http}`)));
+    return found.length > 0 ? found : nodes;
   }
 
   #leave(witness: string): void {
     this.#leftAt = performance.now();
     this.#checks.move(this.#server, witness);
-    const detail = `${this.#server} is down, according to another node`;
+    const detail = `${this.#server} failed its readiness checks while a node is down`;
     for (const scope of [...this.#waiting.keys()]) scope.abort(new NetworkError({ code: "network_error", detail, retryable: true }));
   }
 }

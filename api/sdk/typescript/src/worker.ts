@@ -1,6 +1,6 @@
 import { type Acknowledgement, Acknowledger, lockExpired } from "./acknowledger.js";
 import { minEmptyPollMs } from "./consumer.js";
-import { AuthenticationError, ChronikError, hasCode, NotFoundError, PermissionDeniedError } from "./errors.js";
+import { AuthenticationError, ChronikError, hasCode, NetworkError, NotFoundError, PermissionDeniedError } from "./errors.js";
 import { Job } from "./job.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { type DecodeOptions, valueForm } from "./read.js";
@@ -65,6 +65,11 @@ const maxPatienceMs = 3_600_000;
 // During an upgrade, the next request to the same address may reach a newer node.
 const maxStartAttempts = 5;
 const minLockMs = 100;
+// The least time for which a lock lasts after its node has started again.
+const restartLockMs = 5000;
+// A worker counts the cluster's nodes when a job has run for a second, at most once a minute.
+const countAfterMs = 1000;
+const countEveryMs = 60_000;
 
 /** A job whose lock the worker renews. */
 interface Held {
@@ -90,6 +95,10 @@ export class Worker {
   readonly #settlements: Acknowledger;
   readonly #running = new Set<Job>();
   #hasReceived = false;
+  #countedAt = -Infinity;
+  #singleNode = false;
+  /** Until when the locks last because the cluster's only node restarts. */
+  #keptUntil = -Infinity;
   #unconfirmed = 0;
   #patienceMs = firstPatienceMs;
   #failure: { error: unknown } | undefined;
@@ -117,7 +126,11 @@ export class Worker {
       const lockMs = wholeMs(this.#options.lockMs, "lockMs") ?? (await this.#queueLockMs());
       // Renewals never wait behind other acknowledgements, and one at a node that hangs leaves time to try the next.
       const timeoutMs = this.#transport.timeoutWithin(Math.max(lockMs / 3, 1000), this.#options);
-      const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs }, () => this.#wake?.());
+      const onRetry = (error: unknown): void => {
+        if (this.#singleNode && isRestarting(error)) this.#keptUntil = performance.now() + restartLockMs;
+        this.#report(error);
+      };
+      const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs, onRetry }, () => this.#wake?.());
       const mayReceive = (): boolean =>
         this.#running.size < this.#concurrency && this.#unconfirmed < maxUnconfirmed && !renewals.throttled && !this.#settlements.throttled;
       for (const retries = new Retries(this.#transport, this.#untilAborted(this.#receiving)); ; ) {
@@ -296,6 +309,15 @@ export class Worker {
     else this.#report(error);
   }
 
+  /** Learns whether the cluster has a single node. Otherwise a refusal says nothing about the other nodes. */
+  async #countNodes(): Promise<void> {
+    const [server, ...others] = this.#transport.servers;
+    if (server === undefined || others.length > 0 || performance.now() < this.#countedAt + countEveryMs) return;
+    this.#countedAt = performance.now();
+    const view = await this.#transport.view(server, this.#acknowledging.signal);
+    if (view) this.#singleNode = view.nodes.length === 1;
+  }
+
   /** Renews the lock after each third of its time, and aborts the job's signal if it ends. Returns a function that stops this. */
   #keepLocked(job: Job, lockMs: number): () => void {
     let stopped = false;
@@ -307,21 +329,33 @@ export class Worker {
       this.#handle(error);
       this.#wake?.();
     };
+    const expire = (): void => {
+      const leftMs = this.#keptUntil - performance.now();
+      if (leftMs > 0) timer = setTimeout(expire, leftMs);
+      else lose(lockExpired());
+    };
     const renew = (): void => {
       if (!held()) return;
       const sentAt = performance.now();
-      timer = setTimeout(() => lose(lockExpired()), (lockMs * 2) / 3);
+      timer = setTimeout(expire, (lockMs * 2) / 3);
       job.renew().then(() => {
         clearTimeout(timer);
         if (held()) timer = setTimeout(renew, Math.max(sentAt + lockMs / 3 - performance.now(), 0));
       }, lose);
     };
     let timer = setTimeout(renew, lockMs / 3);
+    // The renewals report their own errors, such as those of a token function.
+    const counting = setTimeout(() => void this.#countNodes().catch(() => {}), countAfterMs);
     return () => {
       stopped = true;
+      clearTimeout(counting);
       clearTimeout(timer);
     };
   }
+}
+
+function isRestarting(error: unknown): boolean {
+  return hasCode(error, "shutting_down", "not_ready") || (error instanceof NetworkError && error.detail.includes("ECONNREFUSED"));
 }
 
 function notStarted({ topic, partition, offset }: Job, why: string): ChronikError {

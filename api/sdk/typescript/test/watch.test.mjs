@@ -4,19 +4,22 @@ import { test } from "node:test";
 import { Client } from "../dist/index.js";
 import { elapse, simulated } from "./clock.mjs";
 import { gate, hang, ignore, problem, range } from "./kit.mjs";
+import { record } from "./scripted.mjs";
 
 const written = () => Response.json({ partition: 0, offset: 0, timestamp: 1 });
 
 /** `down` is the node that the cluster reports from the time `downAt`. `respond` gets the requests other than checks. */
-function cluster({ frozen = "", unready = "", cut = "", down, downAt = 0, respond = written }, servers = "a.invalid,b.invalid,c.invalid") {
+function cluster({ frozen = "", unready = "", cut = "", congested = "", advertised = false, down, downAt = 0, respond = written }, servers = "a.invalid,b.invalid,c.invalid") {
   const began = performance.now();
   const requests = [];
   const answer = (node, path, init) => {
     if (frozen.includes(node)) return gate();
+    if (path === "/readyz" && congested.includes(node)) return gate();
+    if (path === "/v1/cluster" && congested.includes(node) && sent("/records").at(-1).node === node) return gate();
     if (path === "/readyz") return unready.includes(node) ? problem(503, "not_ready") : new Response("ok");
     if (path !== "/v1/cluster") return respond(node, init);
     if (cut.includes(node)) return Response.json({ controller: 0, nodes: [{ id: 1, alive: false }] });
-    const nodes = [1, 2, 3].map((id) => ({ id, alive: id !== down || performance.now() - began < downAt }));
+    const nodes = [1, 2, 3].map((id) => ({ id, http: advertised ? `${" abc"[id]}.invalid` : `node${id}:8080`, alive: id !== down || performance.now() - began < downAt }));
     return Response.json({ node_id: " abc".indexOf(node), controller: 3, nodes });
   };
   const fetch = (url, init) => {
@@ -52,17 +55,74 @@ test("a slow request stays at a node that is not reported as down", simulated(as
     await client.topic("t").write("x");
     assert.deepEqual(sent("/records").map(({ node }) => node), ["a"], JSON.stringify(nodes));
   }
-  await assert.rejects(cluster({ frozen: "a" }).client.topic("t").write("x", { retryForMs: 0 }), { code: "timeout" });
+  const { client } = cluster({ frozen: "a" });
+  await assert.rejects(client.topic("t").write("x", { retryForMs: 0 }), { code: "timeout" });
+  await client.close();
+}));
+
+test("a write that delays the checks succeeds while another node is down", simulated(async () => {
+  for (const [advertised, attempts] of [[true, ["a"]], [false, ["a", "b"]]]) {
+    const { client, sent } = cluster({ congested: "ab", down: 3, advertised, respond: slow }, "a.invalid,b.invalid");
+    await client.topic("t").write("x");
+    assert.deepEqual(sent("/records").map(({ node }) => node), attempts);
+  }
+}));
+
+test("calls with short deadlines leave a frozen node, also with pauses between them", simulated(async () => {
+  for (const [pauseMs, want] of [[0, "aaab"], [10_000, "abbb"]]) {
+    const { client, sent } = cluster({ frozen: "a", down: 1 });
+    for (let i = 0; i < 4; i++) {
+      const deadline = new AbortController();
+      const timer = setTimeout(() => deadline.abort(), 800);
+      await client.topic("t").write("x", { signal: deadline.signal }).catch(ignore);
+      clearTimeout(timer);
+      await elapse(pauseMs + 100);
+    }
+    assert.equal(sent("/records").map(({ node }) => node).join("").slice(0, 4), want);
+  }
+}));
+
+test("a failed check does not count in a later incident", simulated(async () => {
+  const { client, sent } = cluster({ unready: "a", down: 1, respond: () => elapse(1000).then(written) });
+  for (let i = 0; i < 2; i++) await client.topic("t").write("x").then(() => elapse(60_000));
+  assert.deepEqual(sent("/records").map(({ node }) => node), ["a", "a"]);
+}));
+
+test("a job keeps its lock past the deadline only while the cluster's only node restarts", simulated(async () => {
+  for (const [nodes, code, lost] of [[[{}], "ECONNREFUSED", false], [[{}, {}, {}], "ECONNREFUSED", true], [[{}], "EHOSTUNREACH", true]]) {
+    const began = performance.now();
+    const stop = new AbortController();
+    const fetch = async (url) => {
+      if (url.endsWith("/receive")) return Response.json({ records: [{ ...record(0), receipt: "r", delivery: 1 }] });
+      if (url.endsWith("/cluster")) return Response.json({ nodes });
+      if (performance.now() < began + 50_000) throw new TypeError("fetch failed", { cause: { code } });
+      return Response.json({ results: [{ status: "ok" }] });
+    };
+    let aborted;
+    await new Client("a.invalid", { fetch, onError: ignore }).queue("q").work(async (job) => {
+      await elapse(60_000);
+      aborted = job.signal.aborted;
+      stop.abort();
+    }, { lockMs: 30_000, signal: stop.signal });
+    assert.equal(aborted, lost, `${nodes.length} nodes, ${code}`);
+  }
 }));
 
 test("an abandoned request that is not safe to repeat fails with an unknown outcome", simulated(async () => {
-  const { client, sent } = cluster({ frozen: "a", down: 1 });
+  const { client, sent } = cluster({ unready: "a", down: 1, respond: () => (sent("/purge").length > 0 ? gate() : written()) });
+  await client.topic("t").write("x");
   await assert.rejects(client.queue("q").purge(), { code: "network_error", outcome: "unknown", message: /is down/ });
   assert.equal(sent("/purge").length, 1);
 }));
 
+test("a first change that is not safe to repeat finds a node that responds", simulated(async () => {
+  const { client, sent } = cluster({ frozen: "a", down: 1 });
+  await client.queue("q").purge();
+  assert.deepEqual(sent("/purge").map(({ node }) => node), ["b"]);
+}));
+
 test("an idle stream moves to the next node", simulated(async () => {
-  const nodes = { down: 1, downAt: 10_000, unready: "a" };
+  const nodes = { down: 1, downAt: 3000, unready: "a" };
   const { client, sent } = cluster({ ...nodes, respond: (node, { signal }) => node === "b" ? new Response(null, { status: 204 }) : new Response(
     new ReadableStream({ start: (stream) => signal.addEventListener("abort", () => stream.error(signal.reason)) }),
     { headers: { "content-type": "text/event-stream" } },
@@ -70,7 +130,7 @@ test("an idle stream moves to the next node", simulated(async () => {
   const began = performance.now();
   for await (const record of client.topic("t").follow({ start: "earliest" })) assert.fail(record);
   assert.deepEqual(sent("/records").map(({ node }) => node), ["a", "b"]);
-  assert.ok(performance.now() - began < 11_000);
+  assert.ok(performance.now() - began < 4000);
 }));
 
 test("retries avoid the node that was left", simulated(async () => {

@@ -21,6 +21,8 @@ class Routes:
     def __init__(self, servers: tuple[str, ...]) -> None:
         self.servers = servers
         self.current = servers[0]
+        self.node_ids: dict[str, int] = {}  # the id that each address has last told
+        self.untried = set(servers if len(servers) > 1 else ())  # the addresses that have never responded, if there is a choice
         self._detours: dict[str, str] = {}
         self._hung_until: dict[str, float] = {}
 
@@ -30,6 +32,7 @@ class Routes:
     def responded(self, server: str, path: str) -> None:
         """Note a response that is not a server error."""
         self._hung_until.pop(server, None)
+        self.untried.discard(server)
         if self._detours and self._detours.get(_resource(path)) == server:
             self._detours.pop(_resource(path), None)
             self.current = server

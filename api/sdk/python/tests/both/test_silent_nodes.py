@@ -15,8 +15,8 @@ MANY = 200
 NOT_READY = reply(503, problem(503, "not_ready", retryable=True))
 
 
-def view(node_id, *, down, controller=2):
-    nodes = [{"id": other, "alive": other != down} for other in (1, 2, 3)]
+def view(node_id, *, down, controller=2, first="node1:8080"):
+    nodes = [{"id": other, "http": first if other == 1 else "other:8080", "alive": other != down} for other in (1, 2, 3)]
     return [reply(200, {"node_id": node_id, "controller": controller, "nodes": nodes})] * MANY
 
 
@@ -59,12 +59,20 @@ async def test_lease_is_renewed_once_although_the_frozen_node_resumes(connect, p
 async def test_abandoned_request_that_is_not_safe_to_repeat_has_an_unknown_outcome(connect, proxy, witness):
     sent = threading.Event()
     proxy.on("/purge", lambda exchange: sent.set() or proxy.hang(exchange))
-    proxy.on("/readyz", *[lambda _: sent.wait(100) and NOT_READY] * MANY)
+    proxy.on("/readyz", *[lambda _: NOT_READY if sent.is_set() else Reply(200)] * MANY)
     proxy.on("/v1/cluster", *view(1, down=None, controller=0))
     witness.on("/v1/cluster", *view(2, down=1))
     with pytest.raises(chronik.NetworkError, match="is down") as caught:
         await connect([proxy.url, witness.url], timeout=1000).queue("q").purge()
     assert (caught.value.outcome, witness.requests("/purge")) == ("unknown", [])
+
+
+async def test_first_change_that_is_not_safe_to_repeat_finds_a_node_that_responds(connect, proxy, witness, name):
+    proxy.on("/", *[proxy.hang] * MANY)
+    witness.on("/v1/cluster", *view(2, down=1))
+    with pytest.raises(chronik.NotFoundError):
+        await connect([proxy.url, witness.url], timeout=1000).queue(name).purge()
+    assert (len(proxy.requests("/purge")), len(witness.requests("/purge"))) == (0, 1)
 
 
 async def test_idle_stream_moves(connect, proxy, witness):
@@ -105,6 +113,39 @@ async def test_slow_request_stays_at_a_node_that_is_not_down(connect, proxy, wit
     witness.on("/v1/cluster", *reported)
     assert (await connect([proxy.url, witness.url], retry_for=0).topic(name).write("x")).offset == 0
     assert bool(witness.seen) != ready
+
+
+@pytest.mark.parametrize("advertised", [True, False])
+async def test_write_that_delays_the_checks_succeeds_while_another_node_is_down(connect, proxy, witness, name, patch, advertised):
+    def congest(address, node_id):
+        enough = threading.Event()
+        address.on("/records", *[lambda exchange: enough.wait(100) and exchange.forward()] * MANY)
+        address.on("/readyz", *[lambda _: None] * 4, *[lambda _: enough.set()] * MANY)
+        address.on("/v1/cluster", *view(node_id, down=3, first=proxy.url.split("//")[1] if advertised else "node1:8080"))
+
+    patch("transport", "CHECK_TIME", 100)
+    congest(proxy, 1)
+    congest(witness, 2)
+    await connect([proxy.url, witness.url]).topic(name).write("x")
+    assert (len(proxy.requests("/records")), len(witness.requests("/records"))) == (1, 0 if advertised else 1)
+
+
+async def test_failed_check_is_followed_by_a_second_and_does_not_count_later(connect, proxy, witness, name, patch):
+    patch("transport", "CHECK_TIME", 100)
+    client = connect([proxy.url, witness.url])
+    checked, written = threading.Event(), threading.Event()
+    proxy.on("/records", lambda exchange: checked.wait(100) and exchange.forward())
+    proxy.on("/readyz", lambda _: checked.set() or (written.wait(100) and NOT_READY), NOT_READY)
+    await client.topic(name).write("x")
+    written.set()
+    await AsyncWait.until(lambda: witness.seen)
+    checked.clear()
+    proxy.on("/records", lambda exchange: checked.wait(100) and exchange.forward())
+    proxy.on("/readyz", NOT_READY, lambda _: checked.set() or Reply(200))
+    watch = (await client._transport.connections.pool())._watches[proxy.url]
+    await AsyncWait.until(lambda: watch._timer is None)
+    await client.topic(name).write("x")
+    assert len(witness.seen) == 1
 
 
 async def test_waiting_requests_share_the_checks_which_end_with_them(connect, proxy, witness, name, patch):

@@ -1,6 +1,8 @@
 """Time limits, postponing, tracebacks and crash isolation."""
 
 import json
+import threading
+import time
 from contextlib import suppress
 from dataclasses import replace
 
@@ -241,3 +243,20 @@ async def test_only_a_receive_that_cannot_create_the_queue_waits(connect, proxy)
     with pytest.raises(chronik.NotFoundError, match="was deleted"):
         await connect(proxy.url).queue("q").work(print, topics="t", lock=600)
     assert receives == [(["t"], 0), (None, 50)]
+
+
+@pytest.mark.parametrize(("nodes", "lost"), [(1, False), (3, True)])
+async def test_lock_outlasts_its_deadline_only_while_a_single_node_restarts(connect, proxy, patch, nodes, lost):
+    async def handle(job):
+        await AsyncWait.until(lambda: time.monotonic() > job._locked_at + 1.2)
+        seen.append(job.lock_lost)
+        stop.set()
+
+    patch("worker", "_COUNT_AFTER", 0)
+    seen, stop = [], threading.Event()
+    stopping = reply(503, problem(503, "shutting_down", retryable=True))
+    proxy.on("/v1/cluster", reply(200, {"nodes": [{}] * nodes}))
+    proxy.on("/ack", *[lambda _: reply(200, {"results": [{"receipt": "a", "status": "ok"}]}) if seen else stopping] * 100)
+    Script(proxy, ["a"])
+    await connect(proxy.url).queue("q").work(handle, lock=1, stop=stop)
+    assert seen == [lost]

@@ -37,6 +37,7 @@ class AsyncJob(Record):
         self._watched = False
         self._lock_ms = lock_ms
         self._locked_at = time.monotonic()
+        self._kept_until = -math.inf  # while the cluster's only node restarts
 
     @property
     def lock_lost(self) -> bool:
@@ -50,9 +51,12 @@ class AsyncJob(Record):
 
     def _check_lost(self) -> bool:
         # It stays lost even if a late renewal succeeds, because the handler may have given up.
-        if not self._settled and time.monotonic() > self._locked_at + self._lock_seconds:
+        if not self._settled and self._is_late():
             self._lost = True
         return self._lost
+
+    def _is_late(self) -> bool:
+        return time.monotonic() > max(self._locked_at + self._lock_seconds, self._kept_until)
 
     def _decide(self, ack: Ack) -> None:
         """Set the job's outcome, unless the handler has sent one itself."""

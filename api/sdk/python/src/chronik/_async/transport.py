@@ -39,6 +39,8 @@ _CONNECT_TIMEOUT = 5.0
 _CONNECT_STEPS = (3.0, 1.0)
 """A thread cannot be woken while it connects. So shorter attempts come first, after which the node may have been left."""
 _STOP_GRACE = 0.5
+_FIND_TIME = 10.0
+"""The limit of the search for a node that responds. It leaves time for the cluster to report a node as down."""
 
 
 class AsyncTransport:
@@ -108,6 +110,10 @@ class AsyncTransport:
     async def call(self, request: Request, retry: Retry | None = None) -> Any:
         """Return the response's document, after as many attempts as are safe and fit into retry_for."""
         retry = retry or Retry(self.retry_for)
+        if not request.repeatable and self.connections.routes.current in self.connections.routes.untried:
+            # A harmless request moves from a silent node. Otherwise a program that makes one change would fail in every run.
+            with suppress(ChronikError):
+                await self.attempt(Request("GET", "/readyz", timeout=_FIND_TIME, raw=True, trace={}))
         while True:
             try:
                 return await self.attempt(request)
@@ -283,7 +289,7 @@ class AsyncTransport:
             proxy = self.connections.settings.proxies[server]
             error = transport_error(request, f"{server} (through the proxy {proxy.url})" if proxy else server, cause)
             if exchange.left:
-                detail = f"{server} is down, according to another node"
+                detail = f"{server} failed its readiness checks while a node is down"
                 error = NetworkError(detail, code="network_error", retryable=True, outcome=error.outcome)
             self.connections.routes.failed(server, request.path, error)
             raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)

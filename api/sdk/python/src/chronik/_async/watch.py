@@ -35,7 +35,7 @@ class AsyncWatched(Protocol):
 
 
 class AsyncWatch:
-    """The requests in flight at one address. The checks stop soon after the last of them."""
+    """The requests in flight at one address. Begun checks outlast them, so that calls with short deadlines also leave the node."""
 
     def __init__(self, server: str, routes: Routes, disconnect: Callable[[], None]) -> None:
         self._server = server
@@ -45,6 +45,7 @@ class AsyncWatch:
         self._waiting: dict[AsyncWatched, float] = {}  # when each began, from the oldest
         self._timer: runtime.Repeater | None = None
         self._misses = 0
+        self._missed: AsyncWatched | None = None  # the request whose first failed check needs a second
 
     def add(self, exchange: AsyncWatched) -> None:
         with self._lock:
@@ -57,53 +58,64 @@ class AsyncWatch:
 
     async def stop(self) -> None:
         with self._lock:
-            timer, self._timer = self._timer, None
+            timer, self._timer, self._missed, self._misses = self._timer, None, None, 0
         if timer is not None:
             await timer.stop()
 
     async def _step(self) -> float | None:
         """Check the node if that is due. Return the seconds until the next step, or None if no request waits."""
         with self._lock:
-            oldest = next(iter(self._waiting.copy().items()), None)
-            if oldest is None:
-                self._timer = None
+            exchange, began = next(iter(self._waiting.copy().items()), (self._missed, 0.0))
+            if exchange is None:
+                self._timer, self._misses = None, 0
                 return None
-        (exchange, began), now = oldest, time.monotonic()
-        if now < began + SLOW_AFTER:
+        now = time.monotonic()
+        if not self._misses and now < began + SLOW_AFTER:
             return began + SLOW_AFTER - now
         try:
             await self._check(exchange)
         except Exception as error:  # The requests report their own errors, such as those of a token function.
             logger.debug("checking %s failed: %r", self._server, error)
+            self._misses = 0
+        self._missed = exchange if self._misses == 1 else None
         return max(now + CHECK_TIME - time.monotonic(), 0)
 
     async def _check(self, exchange: AsyncWatched) -> None:
-        """An address need not be the one that its node advertises, so a silent address is taken for any node that is down."""
         readiness = await exchange.probe(self._server, "/readyz")
         self._misses = self._misses + 1 if readiness is None or readiness.is_server_error else 0
         if self._misses < _MISSES_TO_LEAVE:
             return
         for witness in self._routes.others(self._server):
-            view = await _view(exchange, witness)
+            view = await self._view(exchange, witness)
             if not view.get("controller"):
                 continue
-            down = [node["id"] for node in view["nodes"] if not node["alive"]]
-            own = await _view(exchange, self._server) if down and readiness is not None else {}
-            if down and (not own or own["node_id"] in down):
+            if readiness is not None and not all(node["alive"] for node in view["nodes"]):
+                await self._view(exchange, self._server)  # An address that responds can tell its node's id.
+            if not all(node["alive"] for node in self._candidates(view["nodes"])):
                 self._leave(witness)
             return
+
+    def _candidates(self, nodes: list[Any]) -> list[Any]:
+        """Return the nodes that may be at the address: the node whose id it has told, or else the nodes that advertise it, or else all.
+
+        A wrong guess is not repeated at the witness, because the witness has told its id.
+        """
+        told = self._routes.node_ids.get(self._server)
+        return [node for node in nodes if (node["id"] == told if told else self._server.endswith(f"//{node.get('http')}"))] or nodes
+
+    async def _view(self, exchange: AsyncWatched, server: str) -> Any:
+        """Return the cluster as an address describes it, or an empty document if it does not do so in time."""
+        response = await exchange.probe(server, "/v1/cluster")
+        try:
+            view = response.json() if response is not None and response.is_success else {}
+        except ValueError:
+            return {}
+        if "node_id" in view:
+            self._routes.node_ids[server] = view["node_id"]
+        return view
 
     def _leave(self, witness: str) -> None:
         self._routes.leave(self._server, witness)
         for exchange in self._waiting.copy():
             exchange.left = True
         self._disconnect()
-
-
-async def _view(exchange: AsyncWatched, server: str) -> Any:
-    """Return the cluster as an address describes it, or an empty document if it does not do so in time."""
-    response = await exchange.probe(server, "/v1/cluster")
-    try:
-        return response.json() if response is not None and response.is_success else {}
-    except ValueError:
-        return {}

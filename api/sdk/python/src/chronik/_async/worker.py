@@ -21,6 +21,7 @@ from .._acks import (
     give_back_unstarted,
     postpone_unsupported,
 )
+from .._requests import Request
 from .._retry import Interrupted, Retry, Stopped
 from ..errors import ChronikError, RateLimitError
 from . import runtime
@@ -28,7 +29,6 @@ from .job import AsyncJob
 from .transport import TICK, AsyncTransport, report
 
 if TYPE_CHECKING:
-    from .._requests import Request
     from .handler import AsyncHandler
 
 _ABORT_TIME = 2.0
@@ -38,6 +38,11 @@ _OLD_NODE_TIME = 60.0
 """For how many seconds requests omit the fields that a node has rejected."""
 _FIRST_ALONE_WAIT = 60.0
 _MAX_ALONE_WAIT = 3600.0
+_RESTART_LOCK = 5.0
+"""The least time for which a lock lasts after its node has started again."""
+_COUNT_AFTER = 1.0
+_COUNT_EVERY = 60.0
+"""A worker counts the cluster's nodes when a job has run for a second, at most once a minute."""
 
 
 class AsyncWorker:
@@ -75,6 +80,8 @@ class AsyncWorker:
         self._alone: dict[str, AsyncJob] = {}  # those that wait to run alone
         self._alone_wait = _FIRST_ALONE_WAIT
         self._old_node_until = -math.inf
+        self._counted_at = -math.inf
+        self._single_node = False
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
         self._ack_deadline = math.inf  # set when no handler runs any longer
         self._throttled: set[str] = set()  # the tasks that wait for a quota, which receives must leave to them
@@ -335,8 +342,11 @@ class AsyncWorker:
                     for receipt, job in self._held.items()
                     if not job._settled and not job._lost and now >= job._locked_at + job._lock_seconds / 3
                 }
+                slow = any(now >= job._locked_at + _COUNT_AFTER for job in self._held.values())
             if not due:
                 self._throttled.discard("renew")
+                if slow:
+                    await self._count_nodes()
             while due:
                 request, sent = ack_request(self._path, (Ack("renew", job.receipt, None, job._lock_ms) for job in due.values()), timeout)
                 now = time.monotonic()
@@ -345,11 +355,22 @@ class AsyncWorker:
                     job = due.pop(ack.receipt)
                     if error := errors.get(ack.receipt):
                         job._note(error)
+                        if self._single_node and _is_restarting(error) and not job._is_late():
+                            job._kept_until = now + _RESTART_LOCK
                         pause = max(pause, error.retry_after or 0)
                     elif job._lock_ms == ack.millis:
                         job._locked_at = now
                     else:  # this may have overwritten the handler's own renewal, so repeat that one
                         job._locked_at = now - job._lock_seconds / 3
+
+    async def _count_nodes(self) -> None:
+        """Learn whether the cluster has a single node. Otherwise a refusal says nothing about the other nodes."""
+        if len(self._transport.connections.routes.servers) > 1 or time.monotonic() < self._counted_at + _COUNT_EVERY:
+            return
+        self._counted_at = time.monotonic()
+        with suppress(ChronikError):  # The renewals report their own errors.
+            view = await self._transport.attempt(Request("GET", "/v1/cluster", timeout=_MIN_RENEW_TIMEOUT, trace={}))
+            self._single_node = len(view["nodes"]) == 1
 
     async def _attempt(self, task: str, request: Request, sent: list[Ack]) -> dict[str, ChronikError]:
         """Send acknowledgements once, and return their errors by receipt. Raise an error that no later request can avoid."""
@@ -372,3 +393,13 @@ class AsyncWorker:
         for failure in by_code.values():
             await report(self._on_error, failure)
         return errors
+
+
+def _is_restarting(error: BaseException | None) -> bool:
+    """Report whether an error, or one of its causes, shows that the node is stopping, stopped or starting."""
+    if error is None:
+        return False
+    if isinstance(error, ChronikError) and error.status is not None:
+        return error.code in ("shutting_down", "not_ready")
+    causes = getattr(error, "exceptions", [error.__cause__ or error.__context__])  # A host name can have several addresses.
+    return isinstance(error, ConnectionRefusedError) or any(map(_is_restarting, causes))

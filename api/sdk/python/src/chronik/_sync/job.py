@@ -38,6 +38,7 @@ class Job(Record):
         self._watched = False
         self._lock_ms = lock_ms
         self._locked_at = time.monotonic()
+        self._kept_until = -math.inf  # while the cluster's only node restarts
 
     @property
     def lock_lost(self) -> bool:
@@ -51,9 +52,12 @@ class Job(Record):
 
     def _check_lost(self) -> bool:
         # It stays lost even if a late renewal succeeds, because the handler may have given up.
-        if not self._settled and time.monotonic() > self._locked_at + self._lock_seconds:
+        if not self._settled and self._is_late():
             self._lost = True
         return self._lost
+
+    def _is_late(self) -> bool:
+        return time.monotonic() > max(self._locked_at + self._lock_seconds, self._kept_until)
 
     def _decide(self, ack: Ack) -> None:
         """Set the job's outcome, unless the handler has sent one itself."""
