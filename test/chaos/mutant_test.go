@@ -53,8 +53,10 @@ func runMutant(name string) int {
 		Version: "mutant", Logger: logger, Fatal: func(error) { os.Exit(1) },
 		NoSync: name == mutantNoSync,
 		Mutation: server.Mutation{
-			Unconfirmed: name == mutantUnconfirmed,
-			Partition:   partition.Mutation{NoTruncation: name == mutantNoTruncation},
+			// A leader that notices its cut rejects every request, which would hide the absence of the other safeguards.
+			AcknowledgesWithoutLease: true,
+			Unconfirmed:              name == mutantUnconfirmed,
+			Partition:                partition.Mutation{NoTruncation: name == mutantNoTruncation},
 		},
 	})
 	if err != nil {
@@ -65,7 +67,7 @@ func runMutant(name string) int {
 }
 
 // TestMutants runs scenarios on clusters of mutants: each must find the one
-// whose safeguard it is there for, and nothing in real nodes.
+// whose safeguard it is there for, and nothing in nodes that have it.
 func TestMutants(t *testing.T) {
 	if os.Getenv("CHAOS_TIME") == "" {
 		t.Skip("part of make chaos")
@@ -106,7 +108,7 @@ func TestMutants(t *testing.T) {
 			}
 			t.Logf("found: %q", faults)
 			if m.finds == "" && len(faults) > 0 {
-				t.Error("that was a real node")
+				t.Error("that node has the safeguard")
 			}
 			if m.finds != "" && !slices.ContainsFunc(faults, func(f string) bool { return strings.Contains(f, m.finds) }) {
 				t.Errorf("a node that is %s was not found out", m.name)
