@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -290,6 +291,11 @@ func (b *Broker) MetadataChanged() <-chan struct{} { return b.meta.Changed() }
 // AllocateProducerID returns a producer id that has never been used in the cluster, with epoch 0.
 func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16, err error) {
 	return b.producers.Allocate(ctx)
+}
+
+// BorrowProducer returns a producer for the node's own retries, until release is called.
+func (b *Broker) BorrowProducer(ctx context.Context) (producer partition.ProducerSeq, release func(), err error) {
+	return b.producers.Borrow(ctx)
 }
 
 // ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner.

@@ -26,8 +26,6 @@ type UploadRequest struct {
 	AwaitFormat bool
 	// AwaitLeaders lets FindLine wait through the failover of a partition that may have the line.
 	AwaitLeaders bool
-	// NewKey means that no earlier attempt can exist, so no partition is queried.
-	NewKey bool
 }
 
 // UploadPlan says where the lines of an upload go, so that a retry meets earlier attempts.
@@ -83,9 +81,6 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 		return plan, nil
 	}
 	plan.Partitioner = e.Partitioner()
-	if req.NewKey {
-		return plan, nil
-	}
 	plan.anyPartition = p == AnyPartition
 	began := plan.survey(ctx, p, !req.AwaitLeaders)
 	if began.Partitions == 0 && !b.meta.Allows(format.SplitUploads) {

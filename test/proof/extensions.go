@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -130,6 +131,14 @@ func (j *httpBroker) PlanUpload(ctx context.Context, req server.UploadRequest) (
 		return nil, nil
 	}
 	return u.PlanUpload(ctx, req)
+}
+
+// BorrowProducer is an optional method, which concerns no resource.
+func (j *httpBroker) BorrowProducer(ctx context.Context) (partition.ProducerSeq, func(), error) {
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.BorrowProducer(ctx)
+	}
+	return partition.ProducerSeq{}, nil, errors.ErrUnsupported
 }
 
 // ListOffsets is an optional method: without it the API calls Offsets for each partition. It

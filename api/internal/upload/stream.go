@@ -150,6 +150,7 @@ func (u *Upload) Stream(o StreamOptions) error {
 	}
 	close(st.chunks)
 	responding.Wait()
+	st.batcher.Close()
 	out.finish(err)
 	if err == nil {
 		return nil

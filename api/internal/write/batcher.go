@@ -44,13 +44,13 @@ type Batcher struct {
 
 // partitionBatch is the open batch of one partition, and the queue that it is sent to.
 type partitionBatch struct {
-	queue       sendQueue
-	builder     *record.Builder
-	op          *appendOp         // that the batch's records share; nil if no batch is open
-	kept        recordjson.Record // the first record; in a keyed upload the last, which is not in builder yet
-	lines       partition.ManifestBuilder
-	stopped     error // of all further records, after one has failed temporarily before it reached the queue
-	mayFailOver bool  // see Batcher.mayFailOver; only set in a stream
+	queue   sendQueue
+	builder *record.Builder
+	op      *appendOp         // that the batch's records share; nil if no batch is open
+	kept    recordjson.Record // the first record; in a keyed upload the last, which is not in builder yet
+	lines   partition.ManifestBuilder
+	stopped error // of all further records, after one has failed temporarily before it reached the queue
+	own     ownSequences
 }
 
 // A streamed body that finds no room is retried up to ThrottleTries times, with pauses of
@@ -128,7 +128,7 @@ func (b *Batcher) Add(rec *recordjson.Record, index int64) (res Result) {
 	}
 	cost := costOf(rec) // without the trace context
 	if b.req.IdempotencyKey == "" {
-		res = b.add(rec, index)
+		res = b.add(rec)
 	} else {
 		res = b.addKeyed(rec, index)
 	}
@@ -144,17 +144,12 @@ func (b *Batcher) Flush() {
 	b.order = b.order[:0]
 }
 
-func (b *Batcher) add(rec *recordjson.Record, line int64) Result {
+func (b *Batcher) add(rec *recordjson.Record) Result {
 	b.stamp(rec)
 	number, err := b.choosePartition(rec, "", [16]byte{})
 	if err != nil {
 		b.stopAll(err)
 		return Result{op: &appendOp{err: err}}
-	}
-	if b.upload.ownKey != "" {
-		if res, ok := b.addEndless(rec, number, line); ok {
-			return res
-		}
 	}
 	p := b.partition(number)
 	if p.op != nil && b.full(p, rec) {
@@ -223,7 +218,7 @@ func (b *Batcher) partition(number int32) *partitionBatch {
 	if p == nil {
 		p = &partitionBatch{
 			queue:   sendQueue{w: b.w, topic: b.req.Topic.Name, partition: number, streaming: b.streaming, endless: &b.endless},
-			builder: record.NewBuilder(b.req.Limits.Compression), mayFailOver: b.streaming && b.mayFailOver(number),
+			builder: record.NewBuilder(b.req.Limits.Compression),
 		}
 		b.partitions[number] = p
 	}
@@ -264,10 +259,10 @@ func (b *Batcher) send(p *partitionBatch) {
 	count := int64(p.builder.Count())
 	if pr := b.req.Producer; pr != nil {
 		p.builder.SetProducer(pr.ID, pr.Epoch, b.seq)
-		b.seq = int32((int64(b.seq) + count) & (1<<31 - 1)) // wraps as Kafka's does
+		b.seq = nextSequence(b.seq, p.builder.Count())
 	}
-	p.op.idempotent = b.req.Producer != nil || a.Upload != nil
-	p.op.ownKey = b.upload.ownKey != ""
+	p.op.ownProducer = b.useOwnProducer(p)
+	p.op.idempotent = b.req.Producer != nil || a.Upload != nil || p.op.ownProducer
 	if count == 1 && !p.op.idempotent && p.kept.Timestamp >= 0 {
 		b.sendRecord(p, p.op, &p.kept, partition.RecordAppend{})
 	} else {

@@ -24,12 +24,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // batched like any others, and each batch gets a manifest by which the partition
 // recognizes them in a retry, wherever the batches of the retry begin.
 type keyedUpload struct {
-	key      partition.ScopedKey // of the manifests
-	ownKey   string              // the random key of an endless upload that has none; see endless.go
-	plan     *server.UploadPlan  // nil: each line has its own key
-	err      error               // of the planning; it fails all further lines
-	planned  bool                // since the current chunk began
-	reserved int                 // bytes of a batch that are kept free for an empty manifest
+	plan     *server.UploadPlan // nil: each line has its own key
+	err      error              // of the planning; it fails all further lines
+	planned  bool               // since the current chunk began
+	reserved int                // bytes of a batch that are kept free for an empty manifest
 
 	accepted       int64 // lines so far that were not rejected; line keys count these
 	block          int64 // one more than the last block that was placed
@@ -68,11 +66,7 @@ func (b *Batcher) addKeyed(rec *recordjson.Record, line int64) Result {
 	}
 	digest, ownTime := u.lineDigest(rec)^b.req.Variant, rec.HasTimestamp()
 	b.stamp(rec)
-	return b.addLine(b.partition(number), rec, line, digest, ownTime)
-}
-
-// addLine adds a record to the open batch and its manifest.
-func (b *Batcher) addLine(p *partitionBatch, rec *recordjson.Record, line int64, digest uint32, ownTime bool) Result {
+	p := b.partition(number)
 	if p.op != nil {
 		// The last record is kept out of the builder, because it gets the manifest.
 		if b.full(p, rec) {
@@ -103,8 +97,7 @@ func (b *Batcher) planUpload() {
 		})
 		if u.plan != nil { // the nodes may have agreed on owners since the request began
 			req.Owner = u.plan.Owner
-			u.key = req.scoped(req.IdempotencyKey)
-			u.reserved = partition.ManifestSize(u.key)
+			u.reserved = partition.ManifestSize(req.scoped(req.IdempotencyKey))
 		}
 	}
 }
@@ -192,7 +185,7 @@ func (u *keyedUpload) lineDigest(rec *recordjson.Record) uint32 {
 
 // appendManifest appends the last record of a batch, with the manifest as its first header.
 func (b *Batcher) appendManifest(p *partitionBatch) *partition.Manifest {
-	m := p.lines.Build(b.upload.key, b.upload.plan.Layout, b.now)
+	m := p.lines.Build(b.req.scoped(b.req.IdempotencyKey), b.upload.plan.Layout, b.now)
 	if b.upload.plan.TextHeaders {
 		m = m.AsText()
 	}

@@ -56,16 +56,16 @@ type appendOp struct {
 	complete  bool       // appended and err are final
 	spans     []appendOp // of appended.Lines, see Result.Wait
 
-	queue      *sendQueue // nil if it was rejected before it could be sent
-	send       sendFunc
-	idempotent bool           // see retryable
-	ownKey     bool           // a duplicate is the node's own earlier attempt
-	held       bool           // it is not sent yet, or must be sent again
-	retried    bool           // an earlier attempt has failed
-	pin        partition.Pin  // of the last attempt
-	link       partition.Link // of the last attempt
-	sentAt     int            // sendQueue.retries at the last attempt
-	unknownErr error          // of an earlier attempt whose outcome is unknown
+	queue       *sendQueue // nil if it was rejected before it could be sent
+	send        sendFunc
+	idempotent  bool           // see retryable
+	ownProducer bool           // see endless.go
+	held        bool           // it is not sent yet, or must be sent again
+	retried     bool           // an earlier attempt has failed
+	pin         partition.Pin  // of the last attempt
+	link        partition.Link // of the last attempt
+	sentAt      int            // sendQueue.retries at the last attempt
+	unknownErr  error          // of an earlier attempt whose outcome is unknown
 }
 
 // maxRechecked is the number of open appends up to which canSend checks all of them every
@@ -81,7 +81,7 @@ func (q *sendQueue) add(op *appendOp) {
 	op.queue = q
 	leader, _ := q.w.Broker.Leader(q.topic, q.partition) // if the topic is deleted, the append reports it
 	q.mu.Lock()
-	held := q.stopped != nil || !q.canSend(&leader)
+	held := q.stopped != nil || op.ownProducer && len(q.open) >= maxInFlight || !q.canSend(&leader)
 	op.held = held
 	if !held {
 		q.address(op, &leader, q.lastUnconfirmed())
@@ -158,7 +158,7 @@ func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
 	if err != nil && op.unknownErr != nil && !errors.Is(err, partition.ErrOutcomeUnknown) {
 		err = fmt.Errorf("%w: a retry failed with: %v", op.unknownErr, err) // the earlier attempt may still be applied
 	}
-	q.endless.note(err)
+	err = q.endless.settle(op, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	op.err, op.held = err, false
@@ -245,7 +245,10 @@ func (q *sendQueue) sendHeld() {
 		ops, q.burst = ops[:min(q.burst, len(ops))], min(2*q.burst, maxBurst)
 	}
 	var after int64
-	for _, op := range ops {
+	for i, op := range ops {
+		if op.ownProducer && i >= maxInFlight {
+			return
+		}
 		switch done := op.ready(); { // read once, and first: the response may arrive at any time
 		case op.held:
 		case done && op.needsRetry():

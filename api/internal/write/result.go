@@ -85,7 +85,7 @@ func (r *Result) Wait(ctx context.Context) {
 }
 
 func (op *appendOp) ofSpan(sp *partition.LineSpan) appendOp {
-	a := partition.Appended{Offset: sp.Offset, Timestamp: op.appended.Timestamp, Duplicate: sp.Duplicate && !op.ownKey}
+	a := partition.Appended{Offset: sp.Offset, Timestamp: op.appended.Timestamp, Duplicate: sp.Duplicate}
 	switch {
 	case sp.AppendTime:
 		a.Timestamp = sp.Timestamp

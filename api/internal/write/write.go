@@ -7,8 +7,8 @@
 //   - One record goes straight to the broker, and Wait takes its result (single.go). PutKey
 //     adds the conditions of If-Match (key.go), and AppendToKey that of expect_key_offset (conditional.go).
 //   - Many records go through a Batcher, which builds record batches per partition
-//     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go),
-//     as does each batch of an upload that may be endless (endless.go).
+//     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go).
+//     An upload that may be endless gets producer ids instead (endless.go).
 //   - Record batches that the client has built are validated and sent as they are (raw.go).
 //   - A Transaction writes one batch per partition and commits them (transaction.go).
 //     Its digests tell a retry from another request with the same id (fingerprint.go).
@@ -48,9 +48,14 @@ type Broker interface {
 // ExtendedBroker is a Broker with its optional methods. A field is nil if its methods are missing.
 type ExtendedBroker struct {
 	Broker
-	owners  ownerAware    // if nil, partitions are chosen without the user, and stored records are not compared
-	uploads uploadPlanner // if nil, uploads are not deduplicated by manifests
-	keys    keyStreams    // if nil, conditions on a key's last record and expiry times are rejected
+	owners    ownerAware    // if nil, partitions are chosen without the user, and stored records are not compared
+	uploads   uploadPlanner // if nil, uploads are not deduplicated by manifests
+	keys      keyStreams    // if nil, conditions on a key's last record and expiry times are rejected
+	producers producerPool  // if nil, an endless upload ends after an unknown outcome
+}
+
+type producerPool interface {
+	BorrowProducer(ctx context.Context) (producer partition.ProducerSeq, release func(), err error)
 }
 
 type ownerAware interface {
@@ -68,7 +73,7 @@ type uploadPlanner interface {
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
@@ -76,6 +81,7 @@ func Extend(b Broker) ExtendedBroker {
 	e.owners, _ = b.(ownerAware)
 	e.uploads, _ = b.(uploadPlanner)
 	e.keys, _ = b.(keyStreams)
+	e.producers, _ = b.(producerPool)
 	return e
 }
 

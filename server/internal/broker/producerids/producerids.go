@@ -32,6 +32,8 @@ type Allocator struct {
 	next, end int64 // the unused ids of the block that this node allocated
 	// stale is set if a restore may have brought back ids that are in this block.
 	stale atomic.Bool
+
+	pool pool
 }
 
 // New returns an Allocator.
@@ -54,6 +56,7 @@ func (a *Allocator) Applied(events []meta.Event) {
 		switch e.(type) {
 		case meta.ProducersRestored, meta.ImageReplaced:
 			a.stale.Store(true)
+			a.pool.clear()
 		}
 	}
 }
