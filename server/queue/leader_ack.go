@@ -24,7 +24,7 @@ func (l *Leader) Acknowledge(ctx context.Context, id Partition, member string, a
 // acknowledge has a mode for the Service, whose senders choose their delays and wait for the outcome. In it, an
 // acknowledgement can also fail with ErrBeyondRetention, and is applied during a handover.
 func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, acks []Ack, fromService bool) (*PendingAcks, error) {
-	p, err := l.enter(ctx, id)
+	p, err := l.enterForAcks(ctx, id, member, acks)
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +112,21 @@ func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 		}
 	}
 	return nil
+}
+
+// enterForAcks is enter, after a check of the leadership if a lease is from a later epoch. A leader that does not know
+// of its successor would report that lease as expired.
+func (l *Leader) enterForAcks(ctx context.Context, id Partition, member string, acks []Ack) (*ledPartition, error) {
+	p, err := l.enter(ctx, id)
+	later := func(a Ack) bool { return p.state.LeaseEpoch(uint64(a.Lease)) > p.epoch }
+	if err != nil || member != "" || !slices.ContainsFunc(acks, later) {
+		return p, err
+	}
+	p.leave()
+	if err := p.confirmLeadership(ctx); err != nil {
+		return nil, err
+	}
+	return l.enter(ctx, id)
 }
 
 // PendingAcks are acknowledgements that may not be durable yet. Calling Wait is optional.

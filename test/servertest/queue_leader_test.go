@@ -377,7 +377,11 @@ func TestQueueLeaderThatIsCutOffStopsDelivering(t *testing.T) {
 		return err == nil, err
 	})
 	q.must(q.ack(queue.Outcome{Action: queue.Accept}, held[0], held[2]))
-	q.receive(1)
+	running := q.receive(1)
+	renewal := []queue.Ack{{First: 1, Last: 1, Lease: running[0].Lease, Outcome: queue.Outcome{Action: queue.Renew}}}
+	if _, err := old.Acknowledge(t.Context(), q.id, "", renewal); err == nil {
+		t.Error("the replaced leader decided on a lease of its successor")
+	}
 	if list, err := old.Acquire(t.Context(), q.id, queue.AcquireRequest{MaxRecords: 3}); len(list) > 0 || err == nil {
 		t.Fatalf("the replaced leader delivered %+v: %v", list, err)
 	}

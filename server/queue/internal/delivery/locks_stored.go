@@ -62,9 +62,9 @@ func (s *State) storeLocksWhere(match func(lock) bool) {
 	}
 }
 
-// storeRenewal writes a stored lock again if its page no longer covers it.
+// storeRenewal writes a stored lock again if its page has another span.
 func (s *State) storeRenewal(offset int64, started bool) {
-	if l := s.locks.at(offset); l.stored > 0 && (started || s.span(l) > l.stored) {
+	if l := s.locks.at(offset); l.stored > 0 && (started || s.span(l) != l.stored) {
 		s.lockChanged(offset)
 		s.store.extended = true
 	}

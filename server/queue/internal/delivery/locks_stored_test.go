@@ -144,6 +144,17 @@ func TestLongerRenewalIsStored(t *testing.T) {
 	f.expectLockedFor(0, time.Hour)
 }
 
+func TestShorterRenewalIsStored(t *testing.T) {
+	f := newLockFixture(t, 1, nil)
+	f.request(Request{MaxRecords: 1, Lock: time.Hour})
+	f.pass(storeAge)
+	f.sync()
+	f.renew(0, Ack{Lock: 10 * time.Second})
+	f.sync()
+	f.reload()
+	f.expectLockedFor(0, 10*time.Second)
+}
+
 func TestDeadWorkersLockExpiresWhileLeadersChange(t *testing.T) {
 	for _, planned := range []bool{true, false} {
 		f := newLockFixture(t, 1, nil)
