@@ -34,9 +34,6 @@ func (s *Server) pollGroup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := s.requireCurrentLeaders(); err != nil {
-		return err
-	}
 	p.MaxBytes = account.PageSize(p.MaxBytes)
 	if err := s.knownTopics(r, who, p.group, p.topics); err != nil {
 		return err

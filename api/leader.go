@@ -125,13 +125,20 @@ func (s *Server) requireTopicLeader(r *http.Request, t server.Topic) error {
 	return nil
 }
 
-// requireCurrentLeaders rejects a poll or a receive at a node that does not learn of new leaders. These requests skip
-// partitions that are unavailable, so the records of the other partitions would keep the client here.
-func (s *Server) requireCurrentLeaders() error {
-	if s.replaced != nil && s.replaced() {
-		return problem.Errorf(problem.CodeNotReady, "the cluster has replaced this node, which does not know the current leaders; retry at another node")
+// unlessReplaced rejects a request at a node that does not learn of new leaders. A change would wait for the node's
+// metadata. A poll or a receive would skip the partitions that have moved, and the other records would keep the client here.
+func (s *Server) unlessReplaced(h http.Handler) http.Handler {
+	if s.replaced == nil {
+		return h
 	}
-	return nil
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.replaced() {
+			problem.Write(w, r, problem.Errorf(problem.CodeNotReady,
+				"the cluster has replaced this node, which does not know the current leaders; retry at another node"))
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // redirect sends the client to the same path and query at another node.

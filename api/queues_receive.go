@@ -45,9 +45,6 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 	if err != nil {
 		return err
 	}
-	if err := s.requireCurrentLeaders(); err != nil {
-		return err
-	}
 	who := middleware.Identity(w)
 	rc := &receiver{readClient: readClient{s: s, who: who, account: s.accountOf(r, who)}, request: body.ReceiveRequest}
 	rc.request.MaxRecords = cmp.Or(body.MaxRecords, 1)

@@ -34,6 +34,9 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 		h = trackWrites(h)
 	}
 	h = s.withRetries(rt.input.retry, h)
+	if method != http.MethodGet && method != http.MethodHead && rt.input.retry != harmless && rt.input.retry != reissued {
+		h = s.unlessReplaced(h)
+	}
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)
 	}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/http1"
 )
 
 // RequestLog remembers the administrative requests that had an Idempotency-Key.
@@ -50,13 +53,27 @@ func (in input) retried(how retry) input {
 func (s *Server) withRetries(how retry, h http.Handler) http.Handler {
 	switch how {
 	case replayed:
-		return s.replayer.Wrap(h, nil)
+		h = s.replayer.Wrap(h, nil)
 	case creates:
-		return s.replayer.WrapCreate(h)
+		h = s.replayer.WrapCreate(h)
 	case setsPassword:
-		return s.replayer.WrapPassword(h)
+		h = s.replayer.WrapPassword(h)
 	case replayedAsQueue:
-		return s.replayer.Wrap(h, s.withQueues(s.describeChangedQueue))
+		h = s.replayer.Wrap(h, s.withQueues(s.describeChangedQueue))
+	default:
+		return h
 	}
-	return h
+	return unlessAbandoned(h)
+}
+
+// unlessAbandoned skips a change whose client has disconnected. A node that resumes after a pause finds such requests in
+// its sockets. Their clients have repeated them at another node since, and may have made later changes.
+func unlessAbandoned(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if http1.HungUp(r.Context()) {
+			problem.Write(w, r, problem.Errorf(problem.CodeRequestTimeout, "the client closed its connection before the change began"))
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
 }

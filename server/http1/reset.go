@@ -58,6 +58,13 @@ func Reset(ctx context.Context) bool {
 	return ok
 }
 
+// HungUp reports whether the client of a request has closed its connection, or the sending half of it. It returns
+// false under the same conditions as Reset, and on systems other than Linux.
+func HungUp(ctx context.Context) bool {
+	socket, ok := ctx.Value(socketKey{}).(net.Conn)
+	return ok && hungUp(socket)
+}
+
 // socketOf returns the connection beneath TLS and other wrappers.
 func socketOf(c net.Conn) net.Conn {
 	for {

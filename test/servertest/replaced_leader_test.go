@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -167,7 +168,7 @@ func TestLeaderWithAHungDiskGetsOutOfTheWay(t *testing.T) {
 	defer rule.Remove()
 	wantOutcome(t, "a write that waited for the disk", inBackground(t, hung, writeT, "held"), http.StatusGatewayTimeout, "unknown")
 	wantOutcome(t, "a later write", inBackground(t, hung, writeT, "rejected"), http.StatusServiceUnavailable, "not_applied")
-	for _, request := range []string{"POST /v1/groups/g/poll", "POST /v1/queues/q/receive"} {
+	for _, request := range []string{"POST /v1/groups/g/poll", "POST /v1/queues/q/receive", "POST /v1/topics/new/records"} {
 		if status, body := inBackground(t, hung, request, `{"topics":["t"]}`, "Content-Type: application/json")(); !strings.Contains(body, `"not_ready"`) {
 			t.Errorf("%s: %d %s", request, status, body)
 		}
@@ -220,7 +221,7 @@ func TestEndlessUploadOutlastsAFailover(t *testing.T) {
 			body, pipe := io.Pipe()
 			defer pipe.Close()
 			send := func() {
-				c.acked = append(c.acked, fmt.Sprint(len(c.acked)))
+				c.acked = append(c.acked, fmt.Sprint("line-", len(c.acked)))
 				if _, err := fmt.Fprintf(pipe, "{\"value\":%q}\n", c.acked[len(c.acked)-1]); err != nil {
 					t.Error(err)
 				}
@@ -235,12 +236,15 @@ func TestEndlessUploadOutlastsAFailover(t *testing.T) {
 			}
 			defer resp.Body.Close()
 
-			// The followers store this line, but the leader cannot acknowledge it.
+			// The followers store these lines, but the leader cannot acknowledge them. One producer would not cover so many batches.
 			resumeDisk := old.StallSyncs()
-			send()
-			wait.Until(t, "the followers have the line", func() bool {
-				return !slices.ContainsFunc(c.Nodes[1:], func(n *Node) bool { found, _ := n.HasSynced([]byte("\x021")); return !found })
-			})
+			for range 7 {
+				send()
+				wait.Until(t, "the followers have the line", func() bool {
+					line := []byte(c.acked[len(c.acked)-1])
+					return !slices.ContainsFunc(c.Nodes[1:], func(n *Node) bool { found, _ := n.HasSynced(line); return !found })
+				})
+			}
 			old.o.network.CutOff(old)
 			resumeDisk()
 			send()
@@ -253,14 +257,19 @@ func TestEndlessUploadOutlastsAFailover(t *testing.T) {
 			results := json.NewDecoder(resp.Body)
 			for i := range c.acked {
 				var line struct {
-					appended
-					Error any
+					Offset    *int
+					Duplicate bool
+					Error     any
 				}
-				if err := results.Decode(&line); err != nil || line.Error != nil || line.Offset != int64(i) || line.Duplicate {
+				err := results.Decode(&line)
+				if err != nil || line.Error != nil || line.Offset == nil || *line.Offset != i || line.Duplicate {
 					t.Fatalf("line %d: %+v, %v", i, line, err)
 				}
 			}
 			c.wantAcknowledged(survivor)
+			if found, err := survivor.HasSynced([]byte(partition.IdempotencyHeader)); found || err != nil {
+				t.Errorf("the upload takes room in the deduplication window: %v", err)
+			}
 		})
 	}
 }
