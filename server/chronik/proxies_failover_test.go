@@ -33,9 +33,9 @@ func startBackend(t *testing.T) *backend {
 		case b.frozen.Load():
 			_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a disconnect
 			<-r.Context().Done()
-		case b.notReady.Load():
+		case b.notReady.Load() && r.URL.Path != "/livez" && r.URL.Path != "/v1/topics/unaffected/records":
 			w.WriteHeader(http.StatusServiceUnavailable)
-		case r.URL.Query().Has("follow"):
+		case r.URL.Query().Has("follow") || r.URL.Query().Has("wait"):
 			w.Header().Set("Node", b.URL)
 			w.(http.Flusher).Flush()
 			select {
@@ -69,18 +69,18 @@ func TestProxiesAvoidABadNode(t *testing.T) {
 				startProxy(t, front, haproxy(t, forEachNode(shippedConfig(t, "haproxy.cfg", "bind :80", "bind "+front))))
 			}
 			p := proxied{t, front}
-			streamAt := func(n *backend) (stream *http.Response) {
+			openAt := func(n *backend, query string) (stream *http.Response) {
 				wait.Until(t, "a stream reaches the node", func() bool {
-					stream = p.open("GET", "t/records?follow", nil)
+					stream = p.open("GET", "t/records?"+query, nil)
 					return stream.Header.Get("Node") == n.URL
 				})
 				return stream
 			}
-			// Only HAProxy checks by itself. Its next check shows that it has the result of the previous one.
+			// Only HAProxy checks by itself. Its fourth check shows that it has the results of three.
 			fail := func(n *backend, state *atomic.Bool) {
 				state.Store(true)
 				before := n.checks.Load()
-				wait.Until(t, "two health checks", func() bool { return name == "nginx" || n.checks.Load() >= before+2 })
+				wait.Until(t, "four health checks", func() bool { return name == "nginx" || n.checks.Load() >= before+4 })
 			}
 			writeEverywhere := func() {
 				for range 30 {
@@ -88,7 +88,7 @@ func TestProxiesAvoidABadNode(t *testing.T) {
 				}
 			}
 
-			finishing, silent := streamAt(nodes[0]), streamAt(nodes[1])
+			finishing, silent := openAt(nodes[0], "wait=60"), openAt(nodes[1], "follow")
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
 			context.AfterFunc(ctx, func() { _ = silent.Body.Close() })
@@ -96,8 +96,7 @@ func TestProxiesAvoidABadNode(t *testing.T) {
 			ended.Go(func() { _, _ = io.Copy(io.Discard, silent.Body) })
 			fail(nodes[0], &nodes[0].notReady)
 			writeEverywhere()
-			close(nodes[0].release)
-			p.text(finishing) // a node that is shutting down finishes its requests
+			nodes[0].notReady.Store(false)
 
 			nodes[1].frozen.Store(true)
 			if ended.Wait(); ctx.Err() != nil {
@@ -106,11 +105,24 @@ func TestProxiesAvoidABadNode(t *testing.T) {
 			writeEverywhere()
 
 			// As in a fast rolling restart, the last node fails while the proxy remembers the other failures.
-			nodes[0].notReady.Store(false)
 			nodes[1].frozen.Store(false)
-			fail(nodes[2], &nodes[2].notReady)
+			if name == "nginx" {
+				fail(nodes[0], &nodes[0].notReady)
+				writeEverywhere()
+				nodes[0].notReady.Store(false)
+			}
+			fail(nodes[2], &nodes[2].notReady) // a node delays its shutdown until the proxy has noticed
+			nodes[2].CloseClientConnections()
 			nodes[2].Close()
 			writeEverywhere()
+
+			// Without a majority, no node is ready.
+			nodes[1].notReady.Store(true)
+			fail(nodes[0], &nodes[0].notReady)
+			p.text(p.open("POST", "unaffected/records", strings.NewReader("v")))
+
+			close(nodes[0].release)
+			p.text(finishing) // it has outlasted every failure of its node
 		})
 	}
 }

@@ -35,7 +35,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) error {
 	}
 	n.attend(ctx, systemd.FromEnv(os.Getenv))
 	n.hold()
-	n.linger(cfg.ShutdownDelay)
+	n.linger(n.shutdownDelay(time.Now()))
 	n.log.Info("shutting down", "timeout", cfg.ShutdownTimeout.String())
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), cfg.ShutdownTimeout)
 	defer cancel()

@@ -48,6 +48,7 @@ type webServer struct {
 	starting  *api.Starting         // answers until the node is ready
 	local     *localAPI             // exports the node's data until then; nil: it does not
 	leaving   atomic.Bool           // clients are to connect elsewhere
+	checked   atomic.Int64          // when a proxy last sent proxyCheck, in Unix nanoseconds
 	done      chan error            // Serve's end, for each entrance; nil before serve
 }
 
@@ -140,6 +141,9 @@ func takesFastPath(r *http.Request) bool {
 func (w *webServer) answer(out http.ResponseWriter, r *http.Request) {
 	if w.leaving.Load() || r.TLS != nil && ends(r) {
 		out.Header().Set("Connection", "close")
+	}
+	if r.URL.RawQuery == proxyCheck {
+		w.checked.Store(time.Now().UnixNano())
 	}
 	if r = w.mount(r); turnAway(out, r, w.plain) {
 		return

@@ -19,6 +19,10 @@ const (
 	// holds on goes: longer than it takes to end the next one of another group.
 	quietTime = 20 * time.Second
 	holdPause = 100 * time.Millisecond
+	// proxyCheck is the query of the health check in the provided proxy files.
+	proxyCheck = "exclude=metadata"
+	// proxyDelay is longer than the provided HAProxy file takes to stop using a node.
+	proxyDelay = 2 * time.Second
 )
 
 // catchUp is why a node that has started is not ready yet: it replays logs, or others lead
@@ -106,6 +110,17 @@ func (n *Node) hold() {
 			return
 		}
 	}
+}
+
+// shutdownDelay is --shutdown-delay, but at least proxyDelay while a proxy checks the node.
+// A proxy may send a request on a connection that the node is closing, and cannot repeat it.
+func (n *Node) shutdownDelay(now time.Time) time.Duration {
+	for _, w := range []*webServer{n.web, n.ops} {
+		if w != nil && now.Sub(time.Unix(0, w.checked.Load())) < proxyDelay {
+			return max(n.cfg.ShutdownDelay, proxyDelay)
+		}
+	}
+	return n.cfg.ShutdownDelay
 }
 
 // linger goes on serving while /readyz fails, so that load balancers send their

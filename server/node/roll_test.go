@@ -112,6 +112,14 @@ func TestServesWhileItLeaves(t *testing.T) {
 	if resp, text := ask(http.MethodGet, "/readyz"); resp.StatusCode != http.StatusOK || resp.Close {
 		t.Errorf("before: %s, closes: %v: %s", resp.Status, resp.Close, text)
 	}
+	if d := n.shutdownDelay(time.Now()); d != 0 {
+		t.Errorf("without a proxy, the shutdown is delayed by %s", d)
+	}
+	asked := time.Now()
+	ask(http.MethodGet, "/readyz?exclude=metadata")
+	if recent, old := n.shutdownDelay(asked), n.shutdownDelay(time.Now().Add(proxyDelay)); recent != proxyDelay || old != 0 {
+		t.Errorf("the shutdown is delayed by %s after a proxy's check, and by %s once the checks have ended", recent, old)
+	}
 	n.linger(0)
 	if resp, text := ask(http.MethodGet, "/readyz"); resp.StatusCode != http.StatusServiceUnavailable ||
 		!strings.Contains(text, errLeaving.Error()) {
