@@ -83,18 +83,23 @@ func failoverTargets() []failoverTarget {
 	within := func(limit time.Duration) func(outcome) bool {
 		return func(o outcome) bool { return o.Gap <= limit && !o.Stalled }
 	}
+	flawless := func(o outcome) bool { return o.Errors+o.Repeated+o.Reordered == 0 }
+	// A worker starts 20 jobs per second, and the affected node leads a third of the partitions.
+	const youngJobs = 20
 	type classes = []clientClass
 	return []failoverTarget{
 		{"Java and librdkafka pause for at most 6 s in a cut or with a hung disk", classes{classKafka}, []string{faultCut, faultDisk}, within(6 * time.Second)},
 		{"`acks=1` loses only the records of the first 3 s of a cut", classes{classAcksOne}, []string{faultCut}, func(o outcome) bool { return o.LastLost <= 3*time.Second }},
 		{"`acks=1` loses no record after a freeze", classes{classAcksOne}, []string{faultFreeze}, func(o outcome) bool { return o.Lost == 0 }},
 		{"Chronik's clients pause for at most 5 s", classes{classOwn, classWorker}, nil, within(5 * time.Second)},
+		{"Chronik's clients return no error, and neither repeat nor reorder a record", classes{classOwn}, nil, flawless},
+		{"A worker repeats no more jobs than the failed node starts in 3 s", classes{classWorker}, nil, func(o outcome) bool { return o.Repeated <= youngJobs }},
 		{"Streams through HAProxy pause for at most 10 s", classes{classHAProxyStream}, nil, within(10 * time.Second)},
 		{"Streams through nginx pause for at most 25 s", classes{classNginxStream}, nil, within(25 * time.Second)},
 		{"No job starts twice in a rolling restart", classes{classWorker}, []string{faultRestart}, func(o outcome) bool { return o.Repeated == 0 }},
 		{"No write through a proxy fails in a rolling restart", classes{classProxyWrite}, []string{faultRestart}, func(o outcome) bool { return o.Errors == 0 }},
-		{"Tuned Java and librdkafka pause for at most 12 s", classes{classTunedProducer, classTunedGroup}, nil, within(12 * time.Second)},
-		{"Tuned producers get no error, and neither repeat nor reorder a record", classes{classTunedProducer}, nil, func(o outcome) bool { return o.Errors+o.Repeated+o.Reordered == 0 }},
+		{"Tuned Java and librdkafka pause for at most 10 s", classes{classTunedProducer, classTunedGroup}, nil, within(10 * time.Second)},
+		{"Tuned producers get no error, and neither repeat nor reorder a record", classes{classTunedProducer}, nil, flawless},
 		{"Only `acks=1` loses records", nil, nil, func(o outcome) bool { return o.Lost == 0 || o.Class == classAcksOne }},
 	}
 }

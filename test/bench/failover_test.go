@@ -66,6 +66,11 @@ func TestFailoverTargets(t *testing.T) {
 		{outcome{System: systemChronik, Class: classOwn, Fault: faultKill, Stalled: true}, true},
 		{outcome{System: systemChronik, Class: classWorker, Fault: faultKill, Repeated: 1}, false},
 		{outcome{System: systemChronik, Class: classWorker, Fault: faultRestart, Repeated: 1}, true},
+		{outcome{System: systemChronik, Class: classWorker, Fault: faultKill, Repeated: 33}, true},
+		{outcome{System: systemChronik, Class: classOwn, Fault: faultFreeze, Repeated: 1}, true},
+		{outcome{System: systemChronik, Class: classOwn, Fault: faultFreeze, Reordered: 1}, true},
+		{outcome{System: systemChronik, Class: classOwn, Fault: faultRestart, Errors: 1}, true},
+		{outcome{System: systemChronik, Class: classTunedGroup, Fault: faultFreeze, Gap: 11 * time.Second}, true},
 	} {
 		var table strings.Builder
 		err := printTargets(&table, []outcome{c.outcome})
