@@ -7,6 +7,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/backup/restore"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/producerids"
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
@@ -293,10 +294,17 @@ func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16,
 	return b.producers.Allocate(ctx)
 }
 
-// BorrowProducer returns a producer for the node's own retries, until release is called.
-func (b *Broker) BorrowProducer(ctx context.Context) (producer partition.ProducerSeq, release func(), err error) {
-	return b.producers.Borrow(ctx)
+// BorrowedProducers is the number of consecutive ids that BorrowProducers lends.
+const BorrowedProducers = producerids.Borrowed
+
+// BorrowProducers lends producers for the node's own retries, until release is called.
+// It does not wait for a controller that is out of reach.
+func (b *Broker) BorrowProducers(ctx context.Context) (first partition.ProducerSeq, release func(), err error) {
+	return b.producers.Borrow(ctx, !b.CutOff())
 }
+
+// ProducerRatio returns the share of this node's memory for producer sequences that is in use.
+func (b *Broker) ProducerRatio() float64 { return b.producers.Ratio() }
 
 // ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner.
 func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (int64, error) {

@@ -133,10 +133,18 @@ func (j *httpBroker) PlanUpload(ctx context.Context, req server.UploadRequest) (
 	return u.PlanUpload(ctx, req)
 }
 
-// BorrowProducer is an optional method, which concerns no resource.
-func (j *httpBroker) BorrowProducer(ctx context.Context) (partition.ProducerSeq, func(), error) {
+// ProducerRatio is an optional method, which concerns no resource.
+func (j *httpBroker) ProducerRatio() float64 {
 	if b, ok := j.Broker.(*server.Broker); ok {
-		return b.BorrowProducer(ctx)
+		return b.ProducerRatio()
+	}
+	return 0
+}
+
+// BorrowProducers is an optional method, which concerns no resource.
+func (j *httpBroker) BorrowProducers(ctx context.Context) (partition.ProducerSeq, func(), error) {
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.BorrowProducers(ctx)
 	}
 	return partition.ProducerSeq{}, nil, errors.ErrUnsupported
 }

@@ -50,7 +50,6 @@ type partitionBatch struct {
 	kept    recordjson.Record // the first record; in a keyed upload the last, which is not in builder yet
 	lines   partition.ManifestBuilder
 	stopped error // of all further records, after one has failed temporarily before it reached the queue
-	own     ownSequences
 }
 
 // A streamed body that finds no room is retried up to ThrottleTries times, with pauses of
@@ -261,8 +260,10 @@ func (b *Batcher) send(p *partitionBatch) {
 		p.builder.SetProducer(pr.ID, pr.Epoch, b.seq)
 		b.seq = nextSequence(b.seq, p.builder.Count())
 	}
-	p.op.ownProducer = b.useOwnProducer(p)
-	p.op.idempotent = b.req.Producer != nil || a.Upload != nil || p.op.ownProducer
+	if b.borrowProducers(p.queue.partition) {
+		p.op.own = &ownBatch{records: p.builder.Count(), producer: unassigned}
+	}
+	p.op.idempotent = b.req.Producer != nil || a.Upload != nil || p.op.own != nil
 	if count == 1 && !p.op.idempotent && p.kept.Timestamp >= 0 {
 		b.sendRecord(p, p.op, &p.kept, partition.RecordAppend{})
 	} else {
@@ -301,17 +302,22 @@ func (b *Batcher) sendRecord(p *partitionBatch, op *appendOp, rec *recordjson.Re
 func (b *Batcher) sendBatch(p *partitionBatch, a partition.BatchAppend) {
 	a.Batch = p.builder.Build(make([]byte, 0, p.builder.Len()))
 	if a.Header, p.op.err = record.ParseHeader(a.Batch); p.op.err == nil {
-		b.enqueue(p, p.op, p.queue.batchSender(b.ctx, a))
+		b.enqueue(p, p.op, p.queue.batchSender(b.ctx, p.op, a))
 	}
 }
 
 // batchSender returns the sendFunc of a batch. The partition owns the bytes that it was
 // given, so a retry sends a copy.
-func (q *sendQueue) batchSender(ctx context.Context, a partition.BatchAppend) sendFunc {
-	sent := false
+func (q *sendQueue) batchSender(ctx context.Context, op *appendOp, a partition.BatchAppend) sendFunc {
+	sent, own := false, op.own != nil
 	return func(pin partition.Pin, link partition.Link) (_ *replica.Pending, err error) {
 		if sent {
 			a.Batch = bytes.Clone(a.Batch)
+		}
+		if own {
+			q.setProducer(op, a.Batch)
+		}
+		if sent || own {
 			if a.Header, err = record.ParseHeader(a.Batch); err != nil {
 				return nil, err
 			}

@@ -42,6 +42,7 @@ type sendQueue struct {
 	// checked is how many of the first open appends canSend has passed under checkedPin.
 	checked    int
 	checkedPin partition.Pin
+	producers  []ownProducer // that the upload has used in this partition
 }
 
 // sendFunc begins an attempt, which only the pinned leader may accept.
@@ -56,16 +57,16 @@ type appendOp struct {
 	complete  bool       // appended and err are final
 	spans     []appendOp // of appended.Lines, see Result.Wait
 
-	queue       *sendQueue // nil if it was rejected before it could be sent
-	send        sendFunc
-	idempotent  bool           // see retryable
-	ownProducer bool           // see endless.go
-	held        bool           // it is not sent yet, or must be sent again
-	retried     bool           // an earlier attempt has failed
-	pin         partition.Pin  // of the last attempt
-	link        partition.Link // of the last attempt
-	sentAt      int            // sendQueue.retries at the last attempt
-	unknownErr  error          // of an earlier attempt whose outcome is unknown
+	queue      *sendQueue // nil if it was rejected before it could be sent
+	send       sendFunc
+	idempotent bool           // see retryable
+	own        *ownBatch      // nil unless it has one of the upload's own producers
+	held       bool           // it is not sent yet, or must be sent again
+	retried    bool           // an earlier attempt has failed
+	pin        partition.Pin  // of the last attempt
+	link       partition.Link // of the last attempt
+	sentAt     int            // sendQueue.retries at the last attempt
+	unknownErr error          // of an earlier attempt whose outcome is unknown
 }
 
 // maxRechecked is the number of open appends up to which canSend checks all of them every
@@ -81,7 +82,7 @@ func (q *sendQueue) add(op *appendOp) {
 	op.queue = q
 	leader, _ := q.w.Broker.Leader(q.topic, q.partition) // if the topic is deleted, the append reports it
 	q.mu.Lock()
-	held := q.stopped != nil || op.ownProducer && len(q.open) >= maxInFlight || !q.canSend(&leader)
+	held := q.stopped != nil || op.own != nil && len(q.open) >= maxInFlight || !q.canSend(&leader)
 	op.held = held
 	if !held {
 		q.address(op, &leader, q.lastUnconfirmed())
@@ -111,6 +112,7 @@ func (q *sendQueue) lastUnconfirmed() int64 {
 
 // address prepares the next attempt of op, which follows the one with the link id after.
 func (q *sendQueue) address(op *appendOp, leader *server.Leader, after int64) {
+	q.number(op)
 	op.held, op.sentAt, op.pin, op.link = false, q.retries, leader.Pin(), partition.Link{}
 	if leader.ChecksLinks {
 		op.link = partition.Link{ID: rand.Int64() | 1, After: after}
@@ -158,9 +160,10 @@ func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
 	if err != nil && op.unknownErr != nil && !errors.Is(err, partition.ErrOutcomeUnknown) {
 		err = fmt.Errorf("%w: a retry failed with: %v", op.unknownErr, err) // the earlier attempt may still be applied
 	}
-	err = q.endless.settle(op, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	err = q.advanceProducer(op, err)
+	q.endless.settle(err)
 	op.err, op.held = err, false
 	q.open[0], q.open = nil, q.open[1:]
 	q.checked = max(q.checked-1, 0)
@@ -215,6 +218,7 @@ func (q *sendQueue) deliver(ctx context.Context, op *appendOp) (err error) {
 		q.hold(op, err)
 		if noRoom {
 			q.burst = 1
+			q.dropNewProducer(op)
 		}
 		q.mu.Unlock()
 		if try > 0 { // the first rejection may be old by now
@@ -246,7 +250,7 @@ func (q *sendQueue) sendHeld() {
 	}
 	var after int64
 	for i, op := range ops {
-		if op.ownProducer && i >= maxInFlight {
+		if op.own != nil && i >= maxInFlight {
 			return
 		}
 		switch done := op.ready(); { // read once, and first: the response may arrive at any time

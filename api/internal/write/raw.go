@@ -26,7 +26,8 @@ func (w *Writer) AppendBatches(ctx context.Context, req *Request, appends []part
 		results, cond := make([]Result, len(appends)), req.Cond
 		for i, a := range appends {
 			a.Acks, a.Cond = req.Acks, cond
-			op := &appendOp{partition: req.Partition, idempotent: a.Header.ProducerID >= 0, send: q.batchSender(ctx, a)}
+			op := &appendOp{partition: req.Partition, idempotent: a.Header.ProducerID >= 0}
+			op.send = q.batchSender(ctx, op, a)
 			results[i] = Result{op: op, Cost: len(a.Batch), timestamp: a.Header.MaxTimestamp, whole: true}
 			q.add(op)
 			advance(&cond, int64(a.Header.Count))

@@ -8,7 +8,7 @@
 //     adds the conditions of If-Match (key.go), and AppendToKey that of expect_key_offset (conditional.go).
 //   - Many records go through a Batcher, which builds record batches per partition
 //     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go).
-//     An upload that may be endless gets producer ids instead (endless.go).
+//     An upload that may be endless gets producer ids instead (endless.go, ownproducers.go).
 //   - Record batches that the client has built are validated and sent as they are (raw.go).
 //   - A Transaction writes one batch per partition and commits them (transaction.go).
 //     Its digests tell a retry from another request with the same id (fingerprint.go).
@@ -55,7 +55,8 @@ type ExtendedBroker struct {
 }
 
 type producerPool interface {
-	BorrowProducer(ctx context.Context) (producer partition.ProducerSeq, release func(), err error)
+	BorrowProducers(ctx context.Context) (first partition.ProducerSeq, release func(), err error)
+	ProducerRatio() float64
 }
 
 type ownerAware interface {

@@ -2,14 +2,21 @@ package producerids
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync"
 
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// maxIdle limits the ids that wait to be borrowed again.
-const maxIdle = 1024
+const (
+	// Borrowed is the number of consecutive ids that Borrow lends.
+	Borrowed = 64
+	// maxIdle limits the ranges of ids that wait to be borrowed again.
+	maxIdle = 1024
+)
+
+var errNoneIdle = errors.New("all producer ids of this node are in use")
 
 // pool holds the ids that the node uses for its own retries. Each id costs memory in every partition that it has
 // written to, so ids are reused, each time with a higher epoch.
@@ -27,9 +34,17 @@ func (p *pool) clear() {
 	p.generation++
 }
 
-// Borrow returns a producer id and epoch whose sequences start at 0 in every partition. Call release
-// once none of its appends will be retried.
-func (a *Allocator) Borrow(ctx context.Context) (producer partition.ProducerSeq, release func(), err error) {
+// Ratio returns the share of this node's memory for producer sequences that is in use.
+func (a *Allocator) Ratio() float64 {
+	if a.o.Idempotency == nil {
+		return 0
+	}
+	return a.o.Idempotency.ProducerRatio()
+}
+
+// Borrow returns the first of a range of producer ids, and an epoch in which their sequences start at 0 in every
+// partition. Call release once none of their appends will be retried. Only if allocate is set may it wait for new ids.
+func (a *Allocator) Borrow(ctx context.Context, allocate bool) (producer partition.ProducerSeq, release func(), err error) {
 	p := &a.pool
 	p.mu.Lock()
 	generation, last := p.generation, len(p.idle)-1
@@ -38,7 +53,10 @@ func (a *Allocator) Borrow(ctx context.Context) (producer partition.ProducerSeq,
 	}
 	p.mu.Unlock()
 	if last < 0 {
-		producer.ID, producer.Epoch, err = a.Allocate(ctx)
+		if !allocate {
+			return producer, nil, errNoneIdle
+		}
+		producer.ID, err = a.allocate(ctx, Borrowed)
 		if err != nil {
 			return producer, nil, err
 		}

@@ -9,11 +9,14 @@ import (
 )
 
 func TestBorrowedProducersNeverRepeat(t *testing.T) {
-	a := &Allocator{next: 7, end: 1 << 20}
-	borrow := func(id int64, epoch int16) (release func()) {
+	a := &Allocator{next: 7 * Borrowed, end: 1 << 20}
+	if _, _, err := a.Borrow(t.Context(), false); err == nil {
+		t.Error("new ids were allocated")
+	}
+	borrow := func(index int64, epoch int16) (release func()) {
 		t.Helper()
-		got, release, err := a.Borrow(t.Context())
-		if want := (partition.ProducerSeq{ID: id, Epoch: epoch}); err != nil || got != want {
+		got, release, err := a.Borrow(t.Context(), true)
+		if want := (partition.ProducerSeq{ID: index * Borrowed, Epoch: epoch}); err != nil || got != want {
 			t.Fatalf("%+v, %v; want %+v", got, err, want)
 		}
 		return release

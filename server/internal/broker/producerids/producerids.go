@@ -64,17 +64,26 @@ func (a *Allocator) Applied(events []meta.Event) {
 // Allocate returns a producer id that has never been used in the cluster (Kafka's
 // InitProducerId without a transactional id). The epoch of a new id is 0.
 func (a *Allocator) Allocate(ctx context.Context) (id int64, epoch int16, err error) {
+	id, err = a.allocate(ctx, 1)
+	return id, 0, err
+}
+
+// allocate returns the first of count consecutive ids.
+func (a *Allocator) allocate(ctx context.Context, count int64) (int64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.stale.Swap(false) || a.next == a.end {
+	if a.stale.Swap(false) {
+		a.next = a.end
+	}
+	if a.end-a.next < count {
 		res, err := a.meta.Propose(ctx, &meta.AllocateProducerIDs{Count: pidBlockSize})
 		if err != nil {
-			return 0, 0, fmt.Errorf("allocate producer ids: %w", err)
+			return 0, fmt.Errorf("allocate producer ids: %w", err)
 		}
 		a.next, a.end = res.Value, res.Value+pidBlockSize
 	}
-	a.next++
-	return a.next - 1, 0, nil
+	a.next += count
+	return a.next - count, nil
 }
 
 // ForName maps the name of a user's HTTP producer to its producer id. user is empty for an anonymous caller.

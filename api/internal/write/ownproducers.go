@@ -1,0 +1,156 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// The retry of an endless upload after an unknown outcome must not store a line twice, so the node writes
+// such an upload with idempotent producers of its own. A batch gets its sequence only when it is sent,
+// so that a rejected batch leaves no gap.
+
+const (
+	// New producer ids may need the controller. An upload waits borrowTimeout for them, and then continues
+	// without them for borrowInterval.
+	borrowTimeout  = 3 * time.Second
+	borrowInterval = 30 * time.Second
+	// A partition recognizes only the last five batches of a producer. An upload with more batches in flight
+	// uses more producers, each of which costs memory in the partition.
+	batchesPerProducer = 5
+	maxInFlight        = batchesPerProducer * server.BorrowedProducers
+	// maxProducerRatio leaves the rest of the memory for producer sequences to the clients' producers.
+	maxProducerRatio = 0.5
+	unassigned       = -1
+)
+
+// errAfterRejection replaces a sequence gap, which remains if a batch is rejected while the outcome of a later
+// batch is unknown. It is temporary, so it ends the upload.
+var errAfterRejection = fmt.Errorf("%w: the line was not stored, because an earlier batch of the upload was rejected", server.ErrNoLeader)
+
+// borrowedIDs are the producer ids of an upload. They do not change once release is set.
+type borrowedIDs struct {
+	first      partition.ProducerSeq
+	release    func()
+	nextBorrow time.Time
+}
+
+// ownProducer is the state of one of an upload's producers in one partition.
+type ownProducer struct {
+	next   int32 // the sequence that follows its completed batches
+	stored bool  // the partition has stored one of its batches
+}
+
+// ownBatch is the position of a batch in the sequence of a producer.
+type ownBatch struct {
+	records  int
+	producer int // an index of sendQueue.producers, or unassigned
+	seq      int32
+}
+
+// borrowProducers reports whether the upload has producer ids. It skips the uploads that are idempotent already, and
+// the uploads with conditions or weaker acks, in which a rejected or lost batch would leave a gap in the sequence.
+func (b *Batcher) borrowProducers(number int32) bool {
+	ids, req, pool := &b.endless.ids, b.req, b.w.Broker.producers
+	if ids.release != nil {
+		return true
+	}
+	plain := req.IdempotencyKey == "" && req.Producer == nil && req.Acks == partition.AcksAll && req.Cond == partition.NoConditions
+	if !b.endless.open.Load() || !plain || pool == nil || time.Now().Before(ids.nextBorrow) {
+		return false
+	}
+	// The outcome at the only replica is unknown only if this node stops.
+	if leader, _ := b.w.Broker.Leader(req.Topic.Name, number); leader.Here && req.Topic.ReplicationFactor == 1 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(server.IgnoreWrites(b.ctx), borrowTimeout)
+	defer cancel()
+	ids.first, ids.release, _ = pool.BorrowProducers(ctx) // without ids, an unknown outcome ends the upload
+	if ids.release == nil && ctx.Err() != nil {
+		ids.nextBorrow = time.Now().Add(borrowInterval)
+	}
+	return ids.release != nil
+}
+
+// number gives op the sequence that follows the earlier batches of its producer. If one of those batches is
+// rejected later, so is op, because of its link. A batch that may have been stored keeps its sequence. The caller holds mu.
+func (q *sendQueue) number(op *appendOp) {
+	if op.own == nil || op.unknownErr != nil {
+		return
+	}
+	var batches [server.BorrowedProducers]int
+	var next [server.BorrowedProducers]int32
+	for i, p := range q.producers {
+		next[i] = p.next
+	}
+	for _, earlier := range q.open {
+		if earlier == op {
+			break
+		}
+		if own := earlier.own; own != nil && own.producer != unassigned && !earlier.rejected() {
+			batches[own.producer]++
+			next[own.producer] = nextSequence(own.seq, own.records)
+		}
+	}
+	if op.own.producer == unassigned {
+		free := slices.IndexFunc(batches[:], func(n int) bool { return n < batchesPerProducer }) // see maxInFlight
+		if free == len(q.producers) {
+			if q.w.Broker.producers.ProducerRatio() > maxProducerRatio {
+				op.own, op.idempotent = nil, false
+				return
+			}
+			q.producers = append(q.producers, ownProducer{})
+		}
+		op.own.producer = free
+	}
+	op.own.seq = next[op.own.producer]
+}
+
+// rejected reports whether op is not stored and is not sent again, so that another batch can take its sequence.
+func (op *appendOp) rejected() bool {
+	err := op.lastErr()
+	return err != nil && op.unknownErr == nil && !temporary(err) && !errors.Is(err, partition.ErrSequenceGap)
+}
+
+// dropNewProducer sends op without a producer from now on, if the leader may have throttled it for lack of
+// memory for that producer. The caller holds mu.
+func (q *sendQueue) dropNewProducer(op *appendOp) {
+	if op.own != nil && op.unknownErr == nil && !q.producers[op.own.producer].stored {
+		op.own, op.idempotent = nil, false
+	}
+}
+
+// advanceProducer takes the final error of the first open append, and returns the error to report. The caller holds mu.
+func (q *sendQueue) advanceProducer(op *appendOp, err error) error {
+	if op.own == nil || op.own.producer == unassigned || op.rejected() {
+		return err
+	}
+	p := &q.producers[op.own.producer]
+	p.next = nextSequence(op.own.seq, op.own.records)
+	p.stored = p.stored || err == nil
+	op.appended.Duplicate = false // the client has sent the lines only once
+	if errors.Is(err, partition.ErrSequenceGap) {
+		return errAfterRejection
+	}
+	return err
+}
+
+// setProducer writes the position of op into its batch.
+func (q *sendQueue) setProducer(op *appendOp, batch []byte) {
+	if first := q.endless.ids.first; op.own != nil {
+		record.SetProducer(batch, first.ID+int64(op.own.producer), first.Epoch, op.own.seq)
+	} else {
+		record.SetProducer(batch, record.NoProducerID, -1, -1)
+	}
+}
+
+// nextSequence wraps as Kafka's sequence numbers do.
+func nextSequence(seq int32, count int) int32 {
+	return int32((int64(seq) + int64(count)) & (1<<31 - 1))
+}

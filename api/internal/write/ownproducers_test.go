@@ -1,0 +1,105 @@
+package write
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+)
+
+// ownUpload sends batches of one record to a leader on another node, whose responses the test gives.
+type ownUpload struct {
+	producerPool
+	ratio   float64
+	q       *sendQueue
+	ops     []*appendOp
+	sent    []string // "BATCH:PRODUCER/SEQUENCE" or "BATCH" for each attempt
+	respond []func(partition.Appended, error)
+}
+
+func (u *ownUpload) ProducerRatio() float64 { return u.ratio }
+
+func newOwnUpload(ratio float64, batches int) *ownUpload {
+	u := &ownUpload{ratio: ratio}
+	_, u.q = script(nil)
+	u.q.endless, u.q.streaming, u.q.w.Broker.producers = new(endlessBody), true, u
+	u.q.endless.open.Store(true)
+	u.q.endless.stored.Store(true)
+	for i := range batches {
+		op := &appendOp{own: &ownBatch{records: 1, producer: unassigned}, idempotent: true}
+		op.send = func(partition.Pin, partition.Link) (*replica.Pending, error) {
+			text := fmt.Sprint(i)
+			if op.own != nil {
+				text += fmt.Sprintf(":%d/%d", op.own.producer, op.own.seq)
+			}
+			pending, resolve := replica.NewRelayed()
+			u.sent, u.respond = append(u.sent, text), append(u.respond, resolve)
+			if op.retried {
+				resolve(partition.Appended{Duplicate: true}, nil)
+			}
+			return pending, nil
+		}
+		u.q.add(op)
+		u.ops = append(u.ops, op)
+	}
+	return u
+}
+
+func TestSequencesOfOwnProducers(t *testing.T) {
+	brokenLink, full := &partition.ThrottledError{}, &partition.ThrottledError{RetryAfter: time.Millisecond}
+	invalid, unknown := partition.ErrInvalidAppend, partition.ErrOutcomeUnknown
+	for name, tc := range map[string]struct {
+		ratio     float64
+		responses []error // to the first attempts
+		want      []string
+	}{
+		"a sixth batch needs a second producer": {0, make([]error, 6), []string{"0:0/0", "1:0/1", "2:0/2", "3:0/3", "4:0/4", "5:1/0"}},
+		"a rejection leaves no gap":             {0, []error{nil, invalid, brokenLink}, []string{"0:0/0", "1:0/1", "2:0/2", "2:0/1"}},
+		"an unknown outcome keeps its sequence": {0, []error{invalid, unknown}, []string{"0:0/0", "1:0/1", "1:0/1"}},
+		"a throttled batch keeps its sequence":  {0, []error{nil, full, unknown}, []string{"0:0/0", "1:0/1", "2:0/2", "1:0/1", "2:0/2"}},
+		"the leader has no memory":              {0, []error{full, brokenLink}, []string{"0:0/0", "1:0/1", "0", "1:0/0"}},
+		"this node has little memory":           {0.6, make([]error, 2), []string{"0", "1"}},
+	} {
+		u := newOwnUpload(tc.ratio, len(tc.responses))
+		for i, err := range tc.responses {
+			u.respond[i](partition.Appended{}, err)
+		}
+		for i, op := range u.ops {
+			op.wait(t.Context())
+			if rejected := errors.Is(tc.responses[i], invalid); rejected != (op.err != nil) || op.own != nil && op.appended.Duplicate {
+				t.Errorf("%s: batch %d: %+v, %v", name, i, op.appended, op.err)
+			}
+		}
+		if !slices.Equal(u.sent, tc.want) {
+			t.Errorf("%s: sent %q, want %q", name, u.sent, tc.want)
+		}
+	}
+}
+
+func TestSequenceGapEndsAnUpload(t *testing.T) {
+	u := newOwnUpload(0, 1)
+	u.respond[0](partition.Appended{}, partition.ErrSequenceGap)
+	u.ops[0].wait(t.Context())
+	if err := u.ops[0].err; !errors.Is(err, errAfterRejection) || !u.q.endless.failed.Load() {
+		t.Errorf("the gap is reported as %v", err)
+	}
+}
+
+// A retry of an older batch would not get its offset.
+func TestOwnProducersLimitTheBatchesInFlight(t *testing.T) {
+	u := newOwnUpload(0, 3*maxInFlight)
+	for i, op := range u.ops {
+		if inFlight := len(u.sent) - i; inFlight > maxInFlight || i%maxInFlight == 0 && inFlight != maxInFlight {
+			t.Fatalf("%d batches are in flight after %d", inFlight, i)
+		}
+		u.respond[i](partition.Appended{}, nil)
+		op.wait(t.Context())
+		if op.err != nil {
+			t.Fatalf("batch %d: %v", i, op.err)
+		}
+	}
+}
