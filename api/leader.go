@@ -133,7 +133,7 @@ func (s *Server) unlessReplaced(h http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.replaced() {
-			problem.Write(w, r, problem.Errorf(problem.CodeNotReady,
+			writeError(w, r, problem.Errorf(problem.CodeNotReady,
 				"the cluster has replaced this node, which does not know the current leaders; retry at another node"))
 			return
 		}

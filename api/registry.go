@@ -11,7 +11,10 @@ import (
 // registryRouter returns the routes of the schema registry, which has its own route table.
 func (s *Server) registryRouter(chain *middleware.Chain) *registry.Router {
 	clusterID := func() string { return s.broker.Cluster().ClusterID }
-	return registry.NewRouter(registry.Deps{Schemas: s.schemas, Authz: s.authz, ClusterID: clusterID, Version: s.version, Replayer: s.replayer}, chain)
+	return registry.NewRouter(registry.Deps{
+		Schemas: s.schemas, Authz: s.authz, ClusterID: clusterID, Version: s.version, Replayer: s.replayer,
+		GuardChange: func(h http.Handler) http.Handler { return s.unlessReplaced(unlessAbandoned(h)) },
+	}, chain)
 }
 
 // RegistryRequest returns r with its path under /registry, for a listener that serves the schema registry at its root.

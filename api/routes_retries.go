@@ -71,7 +71,7 @@ func (s *Server) withRetries(how retry, h http.Handler) http.Handler {
 func unlessAbandoned(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if http1.HungUp(r.Context()) {
-			problem.Write(w, r, problem.Errorf(problem.CodeRequestTimeout, "the client closed its connection before the change began"))
+			writeError(w, r, problem.Errorf(problem.CodeRequestTimeout, "the client closed its connection before the change began"))
 			return
 		}
 		h.ServeHTTP(w, r)

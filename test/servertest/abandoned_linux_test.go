@@ -35,16 +35,26 @@ func TestAbandonedChangeIsSkipped(t *testing.T) {
 	if _, err := n.Broker().ResolveTopic(t.Context(), "t", true); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := net.Dial("tcp", strings.TrimPrefix(n.URL(), "http://"))
-	if err != nil {
-		t.Fatal(err)
+	abandon := func(path string) string {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(n.URL(), "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		_, _ = io.WriteString(conn, "DELETE "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		_ = conn.(*net.TCPConn).CloseWrite()
+		response, err := io.ReadAll(conn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(response)
 	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(time.Minute))
-	_, _ = io.WriteString(conn, "DELETE /v1/topics/t HTTP/1.1\r\nHost: localhost\r\n\r\n")
-	_ = conn.(*net.TCPConn).CloseWrite()
-	response, err := io.ReadAll(conn)
-	if _, missing := n.Broker().Topic("t"); err != nil || missing != nil || !strings.Contains(string(response), `"outcome":"not_applied"`) {
-		t.Errorf("the topic: %v; the response: %s, %v", missing, response, err)
+	response := abandon("/v1/topics/t")
+	if _, missing := n.Broker().Topic("t"); missing != nil || !strings.Contains(response, `"outcome":"not_applied"`) {
+		t.Errorf("the topic: %v; the response: %s", missing, response)
+	}
+	if response := abandon("/registry/subjects/s"); !strings.Contains(response, `"error_code":408`) {
+		t.Errorf("the registry's response: %s", response)
 	}
 }

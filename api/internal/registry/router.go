@@ -42,6 +42,8 @@ type Deps struct {
 	ClusterID func() string
 	Version   string
 	Replayer  *replay.Replayer // may be nil
+	// GuardChange wraps the handlers that change the registry. It may be nil.
+	GuardChange func(http.Handler) http.Handler
 }
 
 // Router serves the paths that the registry Owns.
@@ -64,12 +66,17 @@ func NewRouter(d Deps, chain *middleware.Chain) *Router {
 		spec := middleware.Spec{Method: method, Pattern: Prefix + pattern, MaxBody: rt.maxBody, Allow: d.Authz.Guard(authz.Access{})}
 		segments := strings.Split(strings.Trim(spec.Pattern, "/"), "/")
 		h := http.Handler(rt.bind(&d))
+		creates := method == http.MethodPost && strings.HasPrefix(pattern, "/subjects/") && strings.HasSuffix(pattern, "/versions")
+		changes := creates || method != http.MethodGet && method != http.MethodPost // any other POST is a query
 		switch {
 		case d.Replayer == nil:
-		case method == http.MethodPost && strings.HasPrefix(pattern, "/subjects/") && strings.HasSuffix(pattern, "/versions"):
+		case creates:
 			h = d.Replayer.Lenient().WrapCreate(h)
-		case method != http.MethodGet && method != http.MethodPost: // any other POST is a query
+		case changes:
 			h = d.Replayer.Lenient().Wrap(h, nil)
+		}
+		if changes && d.GuardChange != nil {
+			h = d.GuardChange(h)
 		}
 		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, h)})
 	}
