@@ -210,8 +210,12 @@ export class Transport {
   /** Moves from a silent node with a harmless request. Otherwise a program that makes one change would fail in every run. */
   async #findNode(options: CallOptions): Promise<void> {
     const limits = { signal: options.signal, timeoutMs: this.timeoutWithin(findMs, options) };
-    // The change reports its own errors.
-    await this.attempt({ method: "GET", path: "/readyz", background: true }, limits, true).catch(() => {});
+    const probed = new Set<string>();
+    while (!probed.has(this.#current) && this.#watches.get(this.#current)?.responded === false) {
+      probed.add(this.#current);
+      // The change reports its own errors.
+      await this.attempt({ method: "GET", path: "/readyz", background: true }, limits, true).catch(() => {});
+    }
   }
 
   /** Deletes a resource. If it is gone after an attempt whose response was lost, the call has succeeded. */

@@ -111,8 +111,10 @@ class Transport:
     def call(self, request: Request, retry: Retry | None = None) -> Any:
         """Return the response's document, after as many attempts as are safe and fit into retry_for."""
         retry = retry or Retry(self.retry_for)
-        if not request.repeatable and self.connections.routes.current in self.connections.routes.untried:
+        routes, probed = self.connections.routes, set[str]()
+        while not request.repeatable and routes.current in routes.untried - probed:
             # A harmless request moves from a silent node. Otherwise a program that makes one change would fail in every run.
+            probed.add(routes.current)
             with suppress(ChronikError):
                 self.attempt(Request("GET", "/readyz", timeout=_FIND_TIME, raw=True, trace={}))
         while True:
