@@ -9,10 +9,11 @@ import { record } from "./scripted.mjs";
 const written = () => Response.json({ partition: 0, offset: 0, timestamp: 1 });
 
 /** `down` is the node that the cluster reports from the time `downAt`. `respond` gets the requests other than checks. */
-function cluster({ frozen = "", unready = "", cut = "", congested = "", advertised = false, down, downAt = 0, respond = written }, servers = "a.invalid,b.invalid,c.invalid") {
+function cluster({ refusing = "", frozen = "", unready = "", cut = "", congested = "", advertised = false, down, downAt = 0, respond = written }, servers = "a.invalid,b.invalid,c.invalid") {
   const began = performance.now();
   const requests = [];
   const answer = (node, path, init) => {
+    if (refusing.includes(node)) return Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }));
     if (frozen.includes(node)) return gate();
     if (path === "/readyz" && congested.includes(node)) return gate();
     if (path === "/v1/cluster" && congested.includes(node) && sent("/records").at(-1).node === node) return gate();
@@ -116,9 +117,11 @@ test("an abandoned request that is not safe to repeat fails with an unknown outc
 }));
 
 test("a first change that is not safe to repeat finds a node that responds", simulated(async () => {
-  const { client, sent } = cluster({ frozen: "a", down: 1 });
-  await client.queue("q").purge();
-  assert.deepEqual(sent("/purge").map(({ node }) => node), ["b"]);
+  for (const [nodes, want] of [[{ frozen: "a", down: 1 }, "b"], [{ refusing: "a", frozen: "b", down: 2, advertised: true }, "c"]]) {
+    const { client, sent } = cluster(nodes);
+    await client.queue("q").purge();
+    assert.deepEqual(sent("/purge").map(({ node }) => node), [want]);
+  }
 }));
 
 test("an idle stream moves to the next node", simulated(async () => {

@@ -75,6 +75,14 @@ async def test_first_change_that_is_not_safe_to_repeat_finds_a_node_that_respond
     assert (len(proxy.requests("/purge")), len(witness.requests("/purge"))) == (0, 1)
 
 
+async def test_first_change_probes_each_untried_address(connect, unreachable, proxy, witness, name):
+    proxy.on("/", *[proxy.hang] * MANY)
+    witness.on("/v1/cluster", *view(2, down=1))
+    with pytest.raises(chronik.NotFoundError):
+        await connect([unreachable, proxy.url, witness.url], timeout=1000).queue(name).purge()
+    assert (len(proxy.requests("/purge")), len(witness.requests("/purge"))) == (0, 1)
+
+
 async def test_idle_stream_moves(connect, proxy, witness):
     proxy.on("/records", Reply(200, b": idle\n\n", {"Content-Type": "text/event-stream", "Content-Length": 1000}))
     proxy.on("/readyz", *[NOT_READY] * MANY)
