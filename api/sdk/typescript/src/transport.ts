@@ -209,9 +209,11 @@ export class Transport {
 
   /** Moves from a silent node with a harmless request. Otherwise a program that makes one change would fail in every run. */
   async #findNode(options: CallOptions): Promise<void> {
-    const limits = { signal: options.signal, timeoutMs: this.timeoutWithin(findMs, options) };
+    const deadline = performance.now() + this.timeoutWithin(findMs, options);
     const probed = new Set<string>();
     while (!probed.has(this.#current) && this.#watches.get(this.#current)?.responded === false) {
+      const limits = { signal: options.signal, timeoutMs: Math.floor(deadline - performance.now()) };
+      if (limits.timeoutMs <= 0) return;
       probed.add(this.#current);
       // The change reports its own errors.
       await this.attempt({ method: "GET", path: "/readyz", background: true }, limits, true).catch(() => {});
