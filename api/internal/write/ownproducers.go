@@ -25,7 +25,7 @@ const (
 	// uses more producers, each of which costs memory in the partition.
 	batchesPerProducer = 5
 	maxInFlight        = batchesPerProducer * server.BorrowedProducers
-	// maxProducerRatio leaves the rest of the memory for producer sequences to the clients' producers.
+	// maxProducerRatio leaves memory for the clients' producers. This node's share stands in for that of the leader.
 	maxProducerRatio = 0.5
 	unassigned       = -1
 )
@@ -52,6 +52,7 @@ type ownBatch struct {
 	records  int
 	producer int // an index of sendQueue.producers, or unassigned
 	seq      int32
+	afterGap bool // it has kept its sequence, although an earlier batch has given up its own
 }
 
 // borrowProducers reports whether the upload has producer ids. It skips the uploads that are idempotent already, and
@@ -81,7 +82,7 @@ func (b *Batcher) borrowProducers(number int32) bool {
 // number gives op the sequence that follows the earlier batches of its producer. If one of those batches is
 // rejected later, so is op, because of its link. A batch that may have been stored keeps its sequence. The caller holds mu.
 func (q *sendQueue) number(op *appendOp) {
-	if op.own == nil || op.unknownErr != nil {
+	if op.own == nil {
 		return
 	}
 	var batches [server.BorrowedProducers]int
@@ -98,31 +99,38 @@ func (q *sendQueue) number(op *appendOp) {
 			next[own.producer] = nextSequence(own.seq, own.records)
 		}
 	}
+	if op.unknownErr != nil {
+		op.own.afterGap = op.own.seq != next[op.own.producer]
+		return
+	}
 	if op.own.producer == unassigned {
-		free := slices.IndexFunc(batches[:], func(n int) bool { return n < batchesPerProducer }) // see maxInFlight
-		if free == len(q.producers) {
-			if q.w.Broker.producers.ProducerRatio() > maxProducerRatio {
-				op.own, op.idempotent = nil, false
-				return
-			}
-			q.producers = append(q.producers, ownProducer{})
-		}
-		op.own.producer = free
+		op.own.producer = slices.IndexFunc(batches[:], func(n int) bool { return n < batchesPerProducer }) // see maxInFlight
+	}
+	if op.own.producer == len(q.producers) {
+		q.producers = append(q.producers, ownProducer{})
 	}
 	op.own.seq = next[op.own.producer]
+	if !q.producers[op.own.producer].stored && !q.hasRoomForProducer() {
+		op.own, op.idempotent = nil, false
+	}
+}
+
+// hasRoomForProducer reports whether the upload may add the state of another producer to the partition.
+func (q *sendQueue) hasRoomForProducer() bool {
+	return time.Since(q.throttledAt) > borrowInterval && q.w.Broker.producers.ProducerRatio() <= maxProducerRatio
 }
 
 // rejected reports whether op is not stored and is not sent again, so that another batch can take its sequence.
 func (op *appendOp) rejected() bool {
 	err := op.lastErr()
-	return err != nil && op.unknownErr == nil && !temporary(err) && !errors.Is(err, partition.ErrSequenceGap)
+	return err != nil && !op.blocksQueue() && !errors.Is(err, partition.ErrSequenceGap)
 }
 
-// dropNewProducer sends op without a producer from now on, if the leader may have throttled it for lack of
-// memory for that producer. The caller holds mu.
-func (q *sendQueue) dropNewProducer(op *appendOp) {
-	if op.own != nil && op.unknownErr == nil && !q.producers[op.own.producer].stored {
-		op.own, op.idempotent = nil, false
+// noteThrottled assumes that a leader that throttles a new producer lacks the memory for it, because
+// a forwarded error does not tell the reason. The caller holds mu.
+func (q *sendQueue) noteThrottled(op *appendOp) {
+	if op.own != nil && !q.producers[op.own.producer].stored {
+		q.throttledAt = time.Now()
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 type ownUpload struct {
 	producerPool
 	ratio   float64
+	retries map[int]error // the response to each retry of a batch
 	q       *sendQueue
 	ops     []*appendOp
 	sent    []string // "BATCH:PRODUCER/SEQUENCE" or "BATCH" for each attempt
@@ -39,7 +40,7 @@ func newOwnUpload(ratio float64, batches int) *ownUpload {
 			pending, resolve := replica.NewRelayed()
 			u.sent, u.respond = append(u.sent, text), append(u.respond, resolve)
 			if op.retried {
-				resolve(partition.Appended{Duplicate: true}, nil)
+				resolve(partition.Appended{Duplicate: true}, u.retries[i])
 			}
 			return pending, nil
 		}
@@ -61,7 +62,7 @@ func TestSequencesOfOwnProducers(t *testing.T) {
 		"a rejection leaves no gap":             {0, []error{nil, invalid, brokenLink}, []string{"0:0/0", "1:0/1", "2:0/2", "2:0/1"}},
 		"an unknown outcome keeps its sequence": {0, []error{invalid, unknown}, []string{"0:0/0", "1:0/1", "1:0/1"}},
 		"a throttled batch keeps its sequence":  {0, []error{nil, full, unknown}, []string{"0:0/0", "1:0/1", "2:0/2", "1:0/1", "2:0/2"}},
-		"the leader has no memory":              {0, []error{full, brokenLink}, []string{"0:0/0", "1:0/1", "0", "1:0/0"}},
+		"the leader has no memory":              {0, []error{full, brokenLink}, []string{"0:0/0", "1:0/1", "0", "1"}},
 		"this node has little memory":           {0.6, make([]error, 2), []string{"0", "1"}},
 	} {
 		u := newOwnUpload(tc.ratio, len(tc.responses))
@@ -76,6 +77,34 @@ func TestSequencesOfOwnProducers(t *testing.T) {
 		}
 		if !slices.Equal(u.sent, tc.want) {
 			t.Errorf("%s: sent %q, want %q", name, u.sent, tc.want)
+		}
+	}
+}
+
+// The client sends a batch with an unknown outcome again, so no later batch may be stored.
+func TestNothingFollowsARejectedRetry(t *testing.T) {
+	unknown := partition.ErrOutcomeUnknown
+	for name, tc := range map[string]struct {
+		first   error
+		retries map[int]error
+	}{
+		"the retry is rejected":   {unknown, map[int]error{0: partition.ErrInvalidAppend}},
+		"the retry follows a gap": {partition.ErrInvalidAppend, map[int]error{1: partition.ErrSequenceGap}},
+	} {
+		u := newOwnUpload(0, 7)
+		u.retries = tc.retries
+		u.respond[0](partition.Appended{}, tc.first)
+		for _, respond := range u.respond[1:] {
+			respond(partition.Appended{}, unknown)
+		}
+		for i, op := range u.ops {
+			op.wait(t.Context())
+			if op.err == nil {
+				t.Errorf("%s: batch %d is stored", name, i)
+			}
+		}
+		if len(u.sent) != len(u.ops)+1 {
+			t.Errorf("%s: sent %q", name, u.sent)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
@@ -40,9 +41,10 @@ type sendQueue struct {
 	// after a rejection and then doubles, because a rejection wastes the appends behind it.
 	burst int
 	// checked is how many of the first open appends canSend has passed under checkedPin.
-	checked    int
-	checkedPin partition.Pin
-	producers  []ownProducer // that the upload has used in this partition
+	checked     int
+	checkedPin  partition.Pin
+	producers   []ownProducer // that the upload has used in this partition
+	throttledAt time.Time     // when the first batch of a producer was last throttled
 }
 
 // sendFunc begins an attempt, which only the pinned leader may accept.
@@ -122,9 +124,18 @@ func (q *sendQueue) address(op *appendOp, leader *server.Leader, after int64) {
 // mayPrecede reports whether another append may be sent to leader before op, which was sent, is complete.
 func (op *appendOp) mayPrecede(leader *server.Leader) bool {
 	if op.ready() {
-		return !temporary(op.lastErr())
+		return !op.blocksQueue()
+	}
+	if op.own != nil && op.own.afterGap { // the leader accepts its link before it rejects it
+		return false
 	}
 	return leader.Proven && op.pin == leader.Pin() && (leader.Here || op.link.ID != 0)
+}
+
+// blocksQueue reports whether the last attempt has failed in such a way that the node or the client may send op again.
+func (op *appendOp) blocksQueue() bool {
+	err := op.lastErr()
+	return temporary(err) || err != nil && op.unknownErr != nil
 }
 
 // canSend reports whether a new append cannot overtake an open one.
@@ -218,7 +229,7 @@ func (q *sendQueue) deliver(ctx context.Context, op *appendOp) (err error) {
 		q.hold(op, err)
 		if noRoom {
 			q.burst = 1
-			q.dropNewProducer(op)
+			q.noteThrottled(op)
 		}
 		q.mu.Unlock()
 		if try > 0 { // the first rejection may be old by now
@@ -257,7 +268,7 @@ func (q *sendQueue) sendHeld() {
 		case op.held:
 		case done && op.needsRetry():
 			q.hold(op, op.lastErr())
-		case !done || temporary(op.lastErr()):
+		case !done || op.blocksQueue():
 			return
 		default:
 			continue
