@@ -50,6 +50,13 @@ type ProducerSeq struct {
 	Seq   int32
 }
 
+// BorrowedEpoch is the first epoch of the producers that a node uses for its own retries. A leader admits them only
+// up to BorrowedShare of its memory for producers, because they can do without it, and clients' producers cannot.
+const (
+	BorrowedEpoch = 1 << 14
+	BorrowedShare = 0.5
+)
+
 // WithoutTimestamp, as RecordAppend.Timestamp, stores the record with record.NoTimestamp. It is
 // below every allowed timestamp, so it cannot be mistaken for a real one.
 const WithoutTimestamp int64 = math.MinInt64

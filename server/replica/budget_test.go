@@ -119,6 +119,10 @@ func TestNewProducersAreRejectedAtTheNodesLimit(t *testing.T) {
 		t.Fatalf("the ratio is %v", got)
 	}
 	_ = capped.r.Close(canceled())
+	_, err := open.r.BeginBatch(batch(t, 1, func(b *record.Builder) { b.SetProducer(3, partition.BorrowedEpoch, 0) }))
+	if _, ok := errors.AsType[*ProducerLimitError](err); !ok {
+		t.Fatalf("a borrowed producer at half of the limit: %v", err)
+	}
 	open.put(producing(2, 0))
 }
 

@@ -25,9 +25,7 @@ const (
 	// uses more producers, each of which costs memory in the partition.
 	batchesPerProducer = 5
 	maxInFlight        = batchesPerProducer * server.BorrowedProducers
-	// maxProducerRatio leaves memory for the clients' producers. This node's share stands in for that of the leader.
-	maxProducerRatio = 0.5
-	unassigned       = -1
+	unassigned         = -1
 )
 
 // errAfterRejection replaces a sequence gap, which remains if a batch is rejected while the outcome of a later
@@ -116,8 +114,9 @@ func (q *sendQueue) number(op *appendOp) {
 }
 
 // hasRoomForProducer reports whether the upload may add the state of another producer to the partition.
+// If this node is the leader, asking first avoids the wait for a throttled partition.
 func (q *sendQueue) hasRoomForProducer() bool {
-	return time.Since(q.throttledAt) > borrowInterval && q.w.Broker.producers.ProducerRatio() <= maxProducerRatio
+	return time.Since(q.throttledAt) > borrowInterval && q.w.Broker.producers.ProducerRatio() < partition.BorrowedShare
 }
 
 // rejected reports whether op is not stored and is not sent again, so that another batch can take its sequence.

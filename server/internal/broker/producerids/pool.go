@@ -56,6 +56,7 @@ func (a *Allocator) Borrow(ctx context.Context, allocate bool) (producer partiti
 		if !allocate {
 			return producer, nil, errNoneIdle
 		}
+		producer.Epoch = partition.BorrowedEpoch
 		producer.ID, err = a.allocate(ctx, Borrowed)
 		if err != nil {
 			return producer, nil, err

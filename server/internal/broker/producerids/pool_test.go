@@ -16,14 +16,14 @@ func TestBorrowedProducersNeverRepeat(t *testing.T) {
 	borrow := func(index int64, epoch int16) (release func()) {
 		t.Helper()
 		got, release, err := a.Borrow(t.Context(), true)
-		if want := (partition.ProducerSeq{ID: index * Borrowed, Epoch: epoch}); err != nil || got != want {
+		if want := (partition.ProducerSeq{ID: index * Borrowed, Epoch: partition.BorrowedEpoch + epoch}); err != nil || got != want {
 			t.Fatalf("%+v, %v; want %+v", got, err, want)
 		}
 		return release
 	}
 	first, second := borrow(7, 0), borrow(8, 0)
 	first()
-	for epoch := int16(1); epoch < math.MaxInt16; epoch++ {
+	for epoch := int16(1); epoch < math.MaxInt16-partition.BorrowedEpoch; epoch++ {
 		borrow(7, epoch)()
 	}
 	borrow(9, 0)()
