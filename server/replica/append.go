@@ -60,7 +60,7 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pend
 		return p, err
 	}
 	if a.Producer != nil && noRoom == nil {
-		noRoom = r.admitProducer(a.Producer.ID, 1)
+		noRoom = r.admitProducer(a.Producer.ID, 0) // a borrowed producer sends only batches
 	}
 	size := record.RecordSize(a.Key, a.Value, a.Headers)
 	if err := cmp.Or(r.checkLimits(size), noRoom); err != nil {
@@ -165,7 +165,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, noRoom error) (
 		return p, false, err
 	}
 	if h := &a.Header; h.ProducerID >= 0 && !h.Transactional() && noRoom == nil {
-		noRoom = r.admitProducer(h.ProducerID, shareOf(h.ProducerEpoch))
+		noRoom = r.admitProducer(h.ProducerID, h.ProducerEpoch)
 	}
 	if err := cmp.Or(r.checkLimits(len(a.Batch)), noRoom); err != nil {
 		return nil, false, err

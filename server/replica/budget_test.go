@@ -120,7 +120,7 @@ func TestNewProducersAreRejectedAtTheNodesLimit(t *testing.T) {
 	}
 	_ = capped.r.Close(canceled())
 	_, err := open.r.BeginBatch(batch(t, 1, func(b *record.Builder) { b.SetProducer(3, partition.BorrowedEpoch, 0) }))
-	if _, ok := errors.AsType[*ProducerLimitError](err); !ok {
+	if limit, ok := errors.AsType[*ProducerLimitError](err); !ok || limit.Limit != budget.producerLimit/2 {
 		t.Fatalf("a borrowed producer at half of the limit: %v", err)
 	}
 	open.put(producing(2, 0))

@@ -45,18 +45,19 @@ func (r *Replica) accountProducers() {
 
 // admitProducer precedes a leader's append of an idempotent producer. Rejecting a transactional one would save nothing,
 // because its abort marker needs the state too. The caller holds mu.
-func (r *Replica) admitProducer(id int64, share float64) error {
+func (r *Replica) admitProducer(id int64, epoch int16) error {
 	b := r.opts.Budget
-	if b == nil || float64(b.producerBytes.Load()) < share*float64(b.producerLimit) || !r.st.GrowsWithProducer(id) {
+	if b == nil {
 		return nil
 	}
-	return &ProducerLimitError{Limit: b.producerLimit}
-}
-
-// shareOf returns the share of the memory for producers up to which a leader admits a producer with this epoch.
-func shareOf(epoch int16) float64 {
-	if epoch >= partition.BorrowedEpoch {
-		return partition.BorrowedShare
+	switch ratio := b.ProducerRatio(); {
+	case ratio < partition.BorrowedShare || !r.st.GrowsWithProducer(id):
+		return nil
+	case ratio >= 1:
+		return &ProducerLimitError{Limit: b.producerLimit}
+	case epoch >= partition.BorrowedEpoch:
+		share := &ProducerLimitError{Limit: int64(partition.BorrowedShare * float64(b.producerLimit))}
+		return fmt.Errorf("epochs from %d have a lower limit than others: %w", partition.BorrowedEpoch, share)
 	}
-	return 1
+	return nil
 }

@@ -338,17 +338,17 @@ func (b *Batcher) enqueue(p *partitionBatch, op *appendOp, send sendFunc) {
 		return
 	}
 	if op.send = send; b.streaming {
-		op.send = b.retryThrottled(send)
+		op.send = b.retryThrottled(op, send)
 	}
 	p.queue.add(op)
 }
 
 // retryThrottled wraps send so that it waits while a partition on this node has no room.
-func (b *Batcher) retryThrottled(send sendFunc) sendFunc {
+func (b *Batcher) retryThrottled(op *appendOp, send sendFunc) sendFunc {
 	return func(pin partition.Pin, link partition.Link) (*replica.Pending, error) {
 		for try := 0; ; try++ {
 			pending, err := send(pin, link)
-			if err == nil || try == ThrottleTries {
+			if err == nil || try == ThrottleTries || op.lacksProducerMemory(err) {
 				return pending, err
 			}
 			p, after := problem.From(err)

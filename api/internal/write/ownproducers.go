@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -21,6 +22,8 @@ const (
 	// without them for borrowInterval.
 	borrowTimeout  = 3 * time.Second
 	borrowInterval = 30 * time.Second
+	// A partition forgets an idle producer after a day. An upload relies on it only for a part of that time.
+	producerKnownFor = 12 * time.Hour
 	// A partition recognizes only the last five batches of a producer. An upload with more batches in flight
 	// uses more producers, each of which costs memory in the partition.
 	batchesPerProducer = 5
@@ -41,9 +44,12 @@ type borrowedIDs struct {
 
 // ownProducer is the state of one of an upload's producers in one partition.
 type ownProducer struct {
-	next   int32 // the sequence that follows its completed batches
-	stored bool  // the partition has stored one of its batches
+	next     int32     // the sequence that follows its completed batches
+	storedAt time.Time // when the partition last stored one of its batches
 }
+
+// known reports whether the partition has the state of p, so that p needs no further memory.
+func (p *ownProducer) known() bool { return time.Since(p.storedAt) < producerKnownFor }
 
 // ownBatch is the position of a batch in the sequence of a producer.
 type ownBatch struct {
@@ -108,7 +114,7 @@ func (q *sendQueue) number(op *appendOp) {
 		q.producers = append(q.producers, ownProducer{})
 	}
 	op.own.seq = next[op.own.producer]
-	if !q.producers[op.own.producer].stored && !q.hasRoomForProducer() {
+	if !q.producers[op.own.producer].known() && !q.hasRoomForProducer() {
 		op.own, op.idempotent = nil, false
 	}
 }
@@ -128,9 +134,16 @@ func (op *appendOp) rejected() bool {
 // noteThrottled assumes that a leader that throttles a new producer lacks the memory for it, because
 // a forwarded error does not tell the reason. The caller holds mu.
 func (q *sendQueue) noteThrottled(op *appendOp) {
-	if op.own != nil && !q.producers[op.own.producer].stored {
+	if op.own != nil && !q.producers[op.own.producer].known() {
 		q.throttledAt = time.Now()
 	}
+}
+
+// lacksProducerMemory reports whether err means that this node, as the leader, has rejected the upload's own producer.
+// Waiting would not help, but op can be sent without the producer.
+func (op *appendOp) lacksProducerMemory(err error) bool {
+	_, limit := errors.AsType[*replica.ProducerLimitError](err)
+	return limit && op.own != nil
 }
 
 // advanceProducer takes the final error of the first open append, and returns the error to report. The caller holds mu.
@@ -140,7 +153,9 @@ func (q *sendQueue) advanceProducer(op *appendOp, err error) error {
 	}
 	p := &q.producers[op.own.producer]
 	p.next = nextSequence(op.own.seq, op.own.records)
-	p.stored = p.stored || err == nil
+	if err == nil {
+		p.storedAt = time.Now()
+	}
 	op.appended.Duplicate = false // the client has sent the lines only once
 	if errors.Is(err, partition.ErrSequenceGap) {
 		return errAfterRejection

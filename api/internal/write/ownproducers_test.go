@@ -1,10 +1,12 @@
 package write
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
@@ -15,6 +17,7 @@ import (
 type ownUpload struct {
 	producerPool
 	ratio   float64
+	full    bool          // the leader is this node, and rejects all producers
 	retries map[int]error // the response to each retry of a batch
 	q       *sendQueue
 	ops     []*appendOp
@@ -30,24 +33,33 @@ func newOwnUpload(ratio float64, batches int) *ownUpload {
 	u.q.endless, u.q.streaming, u.q.w.Broker.producers = new(endlessBody), true, u
 	u.q.endless.open.Store(true)
 	u.q.endless.stored.Store(true)
-	for i := range batches {
-		op := &appendOp{own: &ownBatch{records: 1, producer: unassigned}, idempotent: true}
-		op.send = func(partition.Pin, partition.Link) (*replica.Pending, error) {
-			text := fmt.Sprint(i)
-			if op.own != nil {
-				text += fmt.Sprintf(":%d/%d", op.own.producer, op.own.seq)
-			}
-			pending, resolve := replica.NewRelayed()
-			u.sent, u.respond = append(u.sent, text), append(u.respond, resolve)
-			if op.retried {
-				resolve(partition.Appended{Duplicate: true}, u.retries[i])
-			}
-			return pending, nil
-		}
-		u.q.add(op)
-		u.ops = append(u.ops, op)
+	for range batches {
+		u.add()
 	}
 	return u
+}
+
+func (u *ownUpload) add() *appendOp {
+	i, op := len(u.ops), &appendOp{own: &ownBatch{records: 1, producer: unassigned}, idempotent: true}
+	op.send = (&Batcher{ctx: context.Background()}).retryThrottled(op, func(partition.Pin, partition.Link) (*replica.Pending, error) {
+		text := fmt.Sprint(i)
+		if op.own != nil {
+			text += fmt.Sprintf(":%d/%d", op.own.producer, op.own.seq)
+		}
+		u.sent = append(u.sent, text)
+		if u.full && op.own != nil {
+			return nil, &replica.ProducerLimitError{}
+		}
+		pending, resolve := replica.NewRelayed()
+		u.respond = append(u.respond, resolve)
+		if op.retried {
+			resolve(partition.Appended{Duplicate: true}, u.retries[i])
+		}
+		return pending, nil
+	})
+	u.q.add(op)
+	u.ops = append(u.ops, op)
+	return op
 }
 
 func TestSequencesOfOwnProducers(t *testing.T) {
@@ -78,6 +90,32 @@ func TestSequencesOfOwnProducers(t *testing.T) {
 		if !slices.Equal(u.sent, tc.want) {
 			t.Errorf("%s: sent %q, want %q", name, u.sent, tc.want)
 		}
+	}
+}
+
+func TestUploadContinuesWithoutARejectedProducer(t *testing.T) {
+	for name, tc := range map[string]struct {
+		idle time.Duration // after a stored batch, if there is one
+		want []string
+	}{
+		"a new producer":      {0, []string{"0:0/0", "0"}},
+		"an expired producer": {24 * time.Hour, []string{"0:0/0", "1:0/1", "1"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			u := newOwnUpload(0, 0)
+			if tc.idle > 0 {
+				stored := u.add()
+				u.respond[0](partition.Appended{}, nil)
+				stored.wait(t.Context())
+				time.Sleep(tc.idle)
+			}
+			u.full = true
+			op := u.add()
+			op.wait(t.Context())
+			if op.err != nil || !slices.Equal(u.sent, tc.want) {
+				t.Errorf("%s: sent %q, want %q; error: %v", name, u.sent, tc.want, op.err)
+			}
+		})
 	}
 }
 

@@ -216,10 +216,12 @@ func (q *sendQueue) deliver(ctx context.Context, op *appendOp) (err error) {
 			q.sendHeld()
 			q.mu.Unlock()
 		}
-		if op.err != nil {
-			return op.err
+		err = op.err
+		if err == nil {
+			op.appended, err = q.w.await(ctx, op.pending)
+		} else if !op.lacksProducerMemory(err) {
+			return err
 		}
-		op.appended, err = q.w.await(ctx, op.pending)
 		throttled, ok := errors.AsType[*partition.ThrottledError](err)
 		noRoom := ok && !op.brokenLink(err)
 		if !ok || noRoom && (!q.streaming || q.stopped != nil || try >= ThrottleTries) {
