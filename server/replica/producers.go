@@ -50,14 +50,15 @@ func (r *Replica) admitProducer(id int64, epoch int16) error {
 	if b == nil {
 		return nil
 	}
-	switch ratio := b.ProducerRatio(); {
-	case ratio < partition.BorrowedShare || !r.st.GrowsWithProducer(id):
-		return nil
-	case ratio >= 1:
-		return &ProducerLimitError{Limit: b.producerLimit}
-	case epoch >= partition.BorrowedEpoch:
-		share := &ProducerLimitError{Limit: int64(partition.BorrowedShare * float64(b.producerLimit))}
-		return fmt.Errorf("epochs from %d have a lower limit than others: %w", partition.BorrowedEpoch, share)
+	limit := b.producerLimit
+	if epoch >= partition.BorrowedEpoch {
+		limit = int64(partition.BorrowedShare * float64(limit))
 	}
-	return nil
+	if b.producerBytes.Load() < limit || !r.st.GrowsWithProducer(id) {
+		return nil
+	}
+	if epoch >= partition.BorrowedEpoch {
+		return fmt.Errorf("epochs from %d have a lower limit than others: %w", partition.BorrowedEpoch, &ProducerLimitError{Limit: limit})
+	}
+	return &ProducerLimitError{Limit: limit}
 }

@@ -22,8 +22,8 @@ const (
 	// without them for borrowInterval.
 	borrowTimeout  = 3 * time.Second
 	borrowInterval = 30 * time.Second
-	// A partition forgets an idle producer after a day. An upload relies on it only for a part of that time.
-	producerKnownFor = 12 * time.Hour
+	// A partition forgets an idle producer after a day. The margin covers the delay of the last response.
+	producerKnownFor = 24*time.Hour - time.Minute
 	// A partition recognizes only the last five batches of a producer. An upload with more batches in flight
 	// uses more producers, each of which costs memory in the partition.
 	batchesPerProducer = 5
@@ -133,14 +133,17 @@ func (op *appendOp) rejected() bool {
 
 // noteThrottled assumes that a leader that throttles a new producer lacks the memory for it, because
 // a forwarded error does not tell the reason. The caller holds mu.
-func (q *sendQueue) noteThrottled(op *appendOp) {
+func (q *sendQueue) noteThrottled(op *appendOp, err error) {
+	if op.lacksProducerMemory(err) {
+		q.producers[op.own.producer].storedAt = time.Time{}
+	}
 	if op.own != nil && !q.producers[op.own.producer].known() {
 		q.throttledAt = time.Now()
 	}
 }
 
 // lacksProducerMemory reports whether err means that this node, as the leader, has rejected the upload's own producer.
-// Waiting would not help, but op can be sent without the producer.
+// Waiting would not help, but op can be sent without the producer, unless an earlier attempt may be stored.
 func (op *appendOp) lacksProducerMemory(err error) bool {
 	_, limit := errors.AsType[*replica.ProducerLimitError](err)
 	return limit && op.own != nil

@@ -95,11 +95,14 @@ func TestSequencesOfOwnProducers(t *testing.T) {
 
 func TestUploadContinuesWithoutARejectedProducer(t *testing.T) {
 	for name, tc := range map[string]struct {
-		idle time.Duration // after a stored batch, if there is one
-		want []string
+		idle   time.Duration // after a stored batch, if there is one
+		remote bool
+		want   []string
 	}{
-		"a new producer":      {0, []string{"0:0/0", "0"}},
-		"an expired producer": {24 * time.Hour, []string{"0:0/0", "1:0/1", "1"}},
+		"a new producer":                      {0, false, []string{"0:0/0", "0"}},
+		"a producer that the leader has lost": {time.Second, false, []string{"0:0/0", "1:0/1", "1"}},
+		"an expired producer at another node": {24 * time.Hour, true, []string{"0:0/0", "1:0/1", "1"}},
+		"a known producer at another node":    {23 * time.Hour, true, []string{"0:0/0", "1:0/1", "1:0/1"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			u := newOwnUpload(0, 0)
@@ -109,8 +112,11 @@ func TestUploadContinuesWithoutARejectedProducer(t *testing.T) {
 				stored.wait(t.Context())
 				time.Sleep(tc.idle)
 			}
-			u.full = true
+			u.full = !tc.remote
 			op := u.add()
+			if tc.remote {
+				u.respond[1](partition.Appended{}, &partition.ThrottledError{RetryAfter: time.Millisecond})
+			}
 			op.wait(t.Context())
 			if op.err != nil || !slices.Equal(u.sent, tc.want) {
 				t.Errorf("%s: sent %q, want %q; error: %v", name, u.sent, tc.want, op.err)

@@ -231,7 +231,7 @@ func (q *sendQueue) deliver(ctx context.Context, op *appendOp) (err error) {
 		q.hold(op, err)
 		if noRoom {
 			q.burst = 1
-			q.noteThrottled(op)
+			q.noteThrottled(op, err)
 		}
 		q.mu.Unlock()
 		if try > 0 { // the first rejection may be old by now
