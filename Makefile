@@ -95,9 +95,9 @@ lint: ## run gofmt, vet and staticcheck ("make test" checks the other source rul
 gen: ## regenerate the control plane's server and client from openapi.yaml
 	go generate ./api/...
 
-docs: ## regenerate the tables in docs/ from the code
+docs: ## regenerate the tables in docs/ and the maps of server/ and test/ from the code
 	CHRONIK_UPDATE=1 $(TEST) -count=1 -p 1 -run '^TestReference[A-Z]' \
-	./api ./kafka ./kafka/compat ./server/chronik ./server/topicconfig ./test/servertest
+	./api ./kafka ./kafka/compat ./server/chronik ./server/topicconfig ./test/servertest ./test/tidy
 
 clean: ## remove bin/ and dist/
 	rm -rf bin dist

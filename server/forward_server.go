@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/broker/election"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/election"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"

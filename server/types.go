@@ -3,19 +3,19 @@ package server
 import (
 	"context"
 
-	"github.com/chroniklog/chronik/server/internal/backup/restore"
 	"github.com/chroniklog/chronik/server/internal/broker/clusteradmin"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/broker/producerids"
+	"github.com/chroniklog/chronik/server/internal/broker/restore"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
-	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 )
 

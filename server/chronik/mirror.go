@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // MirrorCmd groups the commands for mirrors.

@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/internal/base/textinput"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // MirrorCreateCmd creates one mirror or replaces its settings.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // promotionSilence limits one request, and how long a node may not know a promotion that has started.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chroniklog/chronik/server/internal/broker/election"
+	"github.com/chroniklog/chronik/server/internal/election"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

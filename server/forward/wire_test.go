@@ -12,7 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/chroniklog/chronik/server/internal/broker/election"
+	"github.com/chroniklog/chronik/server/internal/election"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/peer/peertest"

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 )
 
 // Errors that a partition returns. Match them with errors.Is; the typed errors below carry the
@@ -15,7 +17,7 @@ var (
 	ErrNotEnoughReplicas = errors.New("not enough in-sync replicas")
 	// ErrOutcomeUnknown: the wait ended before the result was known. The append may have been
 	// applied, or may still be. Retry with an idempotency key or a producer sequence.
-	ErrOutcomeUnknown = errors.New("outcome unknown")
+	ErrOutcomeUnknown = wireerr.ErrOutcomeUnknown
 	// ErrOffsetNotAvailable: a new leader does not yet know where the committed log ends, because
 	// its high watermark has not reached the start of its epoch (KIP-207). Retryable.
 	ErrOffsetNotAvailable = errors.New("offset is not available yet")

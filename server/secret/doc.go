@@ -1,5 +1,5 @@
 // Package secret reads and creates a cluster's secret file, and derives the TLS
-// configuration from it:
+// configuration from it.
 //
 //	err := secret.New("chronik.secret")         // also writes ca.crt, for clients
 //	k, err := secret.Open(secret.Options{File: "chronik.secret"})

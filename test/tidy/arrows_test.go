@@ -6,13 +6,13 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// arrow allows the packages under from to import the module's packages under
-// to, and no others. The first arrow whose from matches counts, so the special
-// cases come first. A name ending in "/..." means everything below it, too.
+// An arrow is stricter than the layers: the packages under from may import the module's packages under
+// to, and no others. The first arrow whose from matches counts. A name ending in "/..." means everything below it, too.
 type arrow struct {
 	from string
 	to   []string
@@ -23,8 +23,8 @@ var arrows = []arrow{
 	{"storage/record", nil},
 	{"storage/binread", nil},
 	{"raft/meta", []string{"storage/binread"}},
-	{"server/partition", []string{"storage/binread", "storage/record"}},
-	{"server/internal/broker/election", []string{"server/partition"}},
+	{"server/partition", []string{"server/internal/base/wireerr", "storage/binread", "storage/record"}},
+	{"server/internal/election", []string{"server/partition"}},
 	{"server/internal/broker/spread", []string{"raft/meta"}},
 	{"server/internal/base/retry", nil},
 	{"server/internal/objects/logobject", []string{"storage/record"}},
@@ -39,17 +39,14 @@ var arrows = []arrow{
 	{"server/schema/internal/catalog", []string{"storage/binread"}},
 	{"server/queue/staterecord", []string{"server/queue/internal/delivery", "storage/binread", "storage/record"}},
 
-	{"storage/...", []string{"storage/..."}},
-	{"raft/...", []string{"raft/...", "storage/..."}},
-
 	// What clients see: they know the wire, not the server.
-	{"server/client", []string{"server/internal/mirror/mirrorspec", "server/internal/base/retry", "server/internal/base/textinput", "storage/record"}},
+	{"server/client", []string{"server/internal/spec/mirrorspec", "server/internal/base/retry", "server/internal/base/textinput", "storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/metadata/format", "server/internal/objects/objstore", "server/internal/base/retry",
 		"server/internal/objects/storeurl", "server/internal/objects/storestatus", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 		"server/internal/objects/logobject", "server/internal/objects/remotelog", "server/internal/objects/restorepoint", "server/internal/base/wireerr", "server/group",
-		"server/internal/mirror/mirrorspec", "server/internal/metadata/spaces", "server/internal/objects/logstore", "storage/vfs",
+		"server/internal/spec/mirrorspec", "server/internal/metadata/spaces", "server/internal/objects/logstore", "storage/vfs",
 	}},
 	{"server/config", []string{
 		"server/internal/egress/allowlist", "server/internal/base/duration", "server/internal/objects/storeurl", "server/internal/base/suggest",
@@ -62,7 +59,6 @@ var arrows = []arrow{
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
 	{"server/node/systemd", nil},
-	{"server/node", []string{"server/...", "api/...", "kafka/...", "web", "raft/...", "storage/..."}},
 	{"test/tracedemo", []string{"test/loopback"}},
 	{"test/realrun", []string{"server/client", "storage/record", "test/loopback"}},
 	{"test/jsontest", []string{"test/long"}},
@@ -76,16 +72,10 @@ var arrows = []arrow{
 	{"server/chaos", []string{"test/chaos"}},
 	{"server/sim", []string{"test/sim"}},
 
-	// Adapters turn a protocol into calls of the broker; they never meet.
+	// Parts of the adapters.
 	{"api/client", nil},
 	{"api/internal/read", []string{"api/internal/budget", "api/internal/cpuload", "server/...", "storage/..."}},
-	{"api/...", []string{"api/...", "server/...", "raft/...", "storage/..."}},
-	{"kafka/...", []string{"kafka/...", "server/...", "raft/...", "storage/..."}},
 	{"web", nil},
-
-	// The domain.
-	{"server/...", []string{"server/...", "raft/...", "storage/..."}},
-	{"server", []string{"server/...", "raft/...", "storage/..."}},
 }
 
 // top are packages that only packages in their list may import, whatever the
@@ -122,12 +112,11 @@ var owned = map[string]string{
 type listedPackage struct {
 	ImportPath string
 	Imports    []string
-	Deps       []string
 }
 
 func packages(t *testing.T) []listedPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-e", "-deps", "-json=ImportPath,Imports,Deps", "./...")
+	cmd := exec.Command("go", "list", "-e", "-deps", "-json=ImportPath,Imports", "./...")
 	cmd.Dir = root
 	var complaint bytes.Buffer
 	cmd.Stderr = &complaint
@@ -170,15 +159,12 @@ func anyMatches(patterns []string, path string) bool {
 func TestArrows(t *testing.T) {
 	for _, p := range packages(t) {
 		from := below(p.ImportPath)
-		allowed, found := []string(nil), false
-		for _, a := range arrows {
-			if matches(a.from, from) {
-				allowed, found = a.to, true
-				break
-			}
+		if folderOf(from) == "" {
+			t.Errorf("%s has no layer: add its folder to areas in test/tidy/layers_test.go", from)
 		}
-		if !found && from != "" {
-			t.Errorf("no arrow says what %s may import: add one", from)
+		allowed := []string{"api/...", "kafka/...", "raft/...", "server/...", "storage/...", "web"}
+		if i := slices.IndexFunc(arrows, func(a arrow) bool { return matches(a.from, from) }); i >= 0 {
+			allowed = arrows[i].to
 		}
 		for _, imported := range p.Imports {
 			checkImport(t, from, imported, allowed)

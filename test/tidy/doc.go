@@ -1,7 +1,8 @@
 // Package tidy checks the rules of CONTRIBUTING.md against the source of the whole
 // module. It contains only tests:
 //
-//   - imports: which package may import which (arrows_test.go), and the levels of server/internal (groups_test.go),
+//   - imports: the order of layers (layers_test.go), and the packages with stricter rules (arrows_test.go),
+//   - maps: server/README.md, test/README.md and the diagram of layers agree with the code (maps_test.go),
 //   - metadata: every space of entries is declared in package spaces,
 //   - names and comments: every package has a comment, and there are no leftover
 //     markers or vague names (word_test.go),

@@ -13,10 +13,10 @@ var pure = []string{
 	"server/queue/push/internal/breaker", "server/internal/egress/allowlist", "server/internal/objects/logobject", "server/internal/objects/remotelog",
 	"server/internal/objects/pack",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
-	"server/auth", "server/internal/broker/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
+	"server/auth", "server/internal/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
 	"server/internal/base/textinput", "server/internal/mirror/convert",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
-	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/schedule/timetable", "server/internal/metadata/spaces",
+	"server/internal/base/wireerr", "server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/spec/timetable", "server/internal/metadata/spaces",
 }
 
 // impureImports reach a clock, a device, a log or chance.

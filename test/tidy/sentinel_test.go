@@ -22,6 +22,7 @@ func TestEverySentinelHasACode(t *testing.T) {
 		}
 	}
 	declared["server"] = append(declared["server"], declared["server/internal/domain"]...) // server exports each of them
+	declared["server/partition"] = append(declared["server/partition"], declared["server/internal/base/wireerr"]...)
 	for table, dirs := range map[string][]string{
 		"kafka/errors.go":                   both,
 		"api/internal/problem/sentinels.go": slices.Concat(both, []string{"api/middleware", "server/auth", "server/security"}),

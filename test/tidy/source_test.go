@@ -106,3 +106,13 @@ func (s source) functions(visit func(*ast.FuncDecl)) {
 		}
 	}
 }
+
+// imports returns the directories of the module's packages that s imports.
+func (s source) imports() (dirs []string) {
+	for _, spec := range s.file.Imports {
+		if path := strings.Trim(spec.Path.Value, `"`); ours(path) {
+			dirs = append(dirs, below(path))
+		}
+	}
+	return dirs
+}

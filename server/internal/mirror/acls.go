@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // switchWindow is how long before a planned promotion a revocation of Write can be a part of it.
 const switchWindow = time.Hour
 
 // aclRequest describes the copy of the ACLs for the followed topics.
-func (r *runner) aclRequest(ctx context.Context, m *catalog.Mirror, followed []string) aclsync.Request {
+func (r *runner) aclRequest(ctx context.Context, m *mirrors.Mirror, followed []string) aclsync.Request {
 	p := &m.Promotion
 	req := aclsync.Request{
 		Mirror: r.name, Topics: followed, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
@@ -45,7 +45,7 @@ func (r *runner) aclRequest(ctx context.Context, m *catalog.Mirror, followed []s
 }
 
 // unpromoted returns the sorted topics that have only the source's records.
-func (s *Service) unpromoted(m *catalog.Mirror) (topics []string) {
+func (s *Service) unpromoted(m *mirrors.Mirror) (topics []string) {
 	for name, t := range m.Topics {
 		if t.Linked() && !t.Promoted && s.localTopic(t) != nil {
 			topics = append(topics, name)
@@ -71,7 +71,7 @@ func (r *runner) confineACLs(ctx context.Context) {
 
 // fenceTest returns aclsync.Request.IsFence for a planned promotion. A revocation before its start is a fence only
 // if no record has followed it on any of its topics, because operators first stop the producers.
-func (s *Service) fenceTest(ctx context.Context, m *catalog.Mirror, start time.Time) func(aclsync.Event) (bool, error) {
+func (s *Service) fenceTest(ctx context.Context, m *mirrors.Mirror, start time.Time) func(aclsync.Event) (bool, error) {
 	type query struct {
 		topic string
 		at    int64
@@ -96,7 +96,7 @@ func (s *Service) fenceTest(ctx context.Context, m *catalog.Mirror, start time.T
 }
 
 // revocationWarnings says what becomes of the source's recent revocations of Write on the topics of a promotion.
-func (s *Service) revocationWarnings(ctx context.Context, m *catalog.Mirror, topics []string, p *mirrorspec.Promotion) []string {
+func (s *Service) revocationWarnings(ctx context.Context, m *mirrors.Mirror, topics []string, p *mirrorspec.Promotion) []string {
 	if !m.Settings.ACLs {
 		return nil
 	}

@@ -22,11 +22,11 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -45,7 +45,7 @@ func errorf(sentinel error, format string, args ...any) error {
 }
 
 // latest returns the catalog with every change that was committed before the call.
-func (s *Service) latest(ctx context.Context, name string) (*catalog.Catalog, *catalog.Mirror, error) {
+func (s *Service) latest(ctx context.Context, name string) (*mirrors.Catalog, *mirrors.Mirror, error) {
 	if err := s.meta.AwaitCommitted(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -73,12 +73,12 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 	if err != nil {
 		return mirrorspec.Status{}, false, err
 	}
-	err = s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	err = s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		if settings, err = s.prepare(c, name, requested, createOnly); err != nil {
 			return err
 		}
 		if created = c.Mirrors[name] == nil; created {
-			c.Mirrors[name] = catalog.NewMirror(name, catalog.Definition{ID: uuid.New(), CreatedAt: s.now(), SourceClusterID: clusterID})
+			c.Mirrors[name] = mirrors.NewMirror(name, mirrors.Definition{ID: uuid.New(), CreatedAt: s.now(), SourceClusterID: clusterID})
 		}
 		m := c.Edit(name)
 		if m.SourceClusterID != clusterID && !settings.Adopt {
@@ -86,7 +86,7 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 				"set adopt and then resume the mirror", clusterID, m.SourceClusterID)
 		}
 		if settings.Adopt && !m.Settings.Adopt {
-			maps.DeleteFunc(m.Topics, func(_ string, t catalog.Topic) bool { return t.Stop.Reason == mirrorspec.TopicExists })
+			maps.DeleteFunc(m.Topics, func(_ string, t mirrors.Topic) bool { return t.Stop.Reason == mirrorspec.TopicExists })
 		}
 		if settings.Standby {
 			s.beginStandby(m, created, clusterID, settings.Adopt)
@@ -117,7 +117,7 @@ func (s *Service) checkCluster(ctx context.Context) error {
 }
 
 // prepare validates settings against the cluster and its other mirrors.
-func (s *Service) prepare(c *catalog.Catalog, name string, requested mirrorspec.Settings, createOnly bool) (mirrorspec.Settings, error) {
+func (s *Service) prepare(c *mirrors.Catalog, name string, requested mirrorspec.Settings, createOnly bool) (mirrorspec.Settings, error) {
 	var old *mirrorspec.Settings
 	switch m := c.Mirrors[name]; {
 	case m == nil && len(c.Mirrors) >= mirrorspec.MaxMirrors:
@@ -144,7 +144,7 @@ func (s *Service) prepare(c *catalog.Catalog, name string, requested mirrorspec.
 		return settings, mirrorspec.Invalidf("replication_factor is %d, but the number of nodes is %d", settings.ReplicationFactor, nodes)
 	case settings.Configs[topicconfig.RemoteStorage] == "true" && !s.o.HasObjectStore:
 		return settings, mirrorspec.Invalidf("configs: %s=true: %v", topicconfig.RemoteStorage, server.ErrNoObjectStore)
-	case (&catalog.Definition{Settings: settings}).Size() > maxDefinition:
+	case (&mirrors.Definition{Settings: settings}).Size() > maxDefinition:
 		return settings, mirrorspec.Invalidf("the settings exceed %d KiB; send only the CA that has signed the source's certificates", maxDefinition>>10)
 	}
 	if settings.ACLs {
@@ -246,7 +246,7 @@ func (s *Service) awaitFirstSync(ctx context.Context, name string) (mirrorspec.S
 }
 
 // describeAfterChange cannot fail, because the change has been made.
-func (s *Service) describeAfterChange(ctx context.Context, m *catalog.Mirror) mirrorspec.Status {
+func (s *Service) describeAfterChange(ctx context.Context, m *mirrors.Mirror) mirrorspec.Status {
 	_ = s.meta.AwaitCommitted(ctx)
 	c := s.catalog.Load()
 	return s.status(ctx, c, cmp.Or(c.Mirrors[m.Name], m))
@@ -254,8 +254,8 @@ func (s *Service) describeAfterChange(ctx context.Context, m *catalog.Mirror) mi
 
 // Delete deletes a mirror whose topics are all promoted or deleted.
 func (s *Service) Delete(ctx context.Context, name string) error {
-	var deleted *catalog.Mirror
-	err := s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	var deleted *mirrors.Mirror
+	err := s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		if _, err := find(c, name); err != nil {
 			return err
 		} else if err := s.meta.AwaitApplied(ctx); err != nil {
@@ -298,7 +298,7 @@ func listed(names []string) string {
 }
 
 // selectTopics returns the mirror's topics that match the patterns, or all if there are none. Each pattern must match one.
-func selectTopics(m *catalog.Mirror, patterns []string) ([]string, error) {
+func selectTopics(m *mirrors.Mirror, patterns []string) ([]string, error) {
 	names := slices.Sorted(maps.Keys(m.Topics))
 	for _, pattern := range patterns {
 		if !slices.ContainsFunc(names, func(name string) bool { return mirrorspec.Match([]string{pattern}, name) }) {
@@ -309,9 +309,9 @@ func selectTopics(m *catalog.Mirror, patterns []string) ([]string, error) {
 }
 
 // control changes the selected topics of a mirror that is not promoted, and returns when the live nodes have followed.
-func (s *Service) control(ctx context.Context, name string, patterns []string, change func(*catalog.Mirror, []string) error) (mirrorspec.Status, error) {
-	var m *catalog.Mirror
-	err := s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+func (s *Service) control(ctx context.Context, name string, patterns []string, change func(*mirrors.Mirror, []string) error) (mirrorspec.Status, error) {
+	var m *mirrors.Mirror
+	err := s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		if _, err := find(c, name); err != nil {
 			return err
 		}
@@ -335,7 +335,7 @@ func (s *Service) control(ctx context.Context, name string, patterns []string, c
 
 // Pause stops copying topics, or without any the whole mirror. It cancels a planned promotion that includes them.
 func (s *Service) Pause(ctx context.Context, name string, patterns []string) (mirrorspec.Status, error) {
-	return s.control(ctx, name, patterns, func(m *catalog.Mirror, topics []string) error {
+	return s.control(ctx, name, patterns, func(m *mirrors.Mirror, topics []string) error {
 		cancels := len(patterns) == 0
 		m.Paused = m.Paused || len(patterns) == 0
 		for _, topic := range topics {
@@ -352,7 +352,7 @@ func (s *Service) Pause(ctx context.Context, name string, patterns []string) (mi
 
 // Resume continues paused topics, and lets stopped partitions try again. With skipGap, they may skip deleted records.
 func (s *Service) Resume(ctx context.Context, name string, patterns []string, skipGap bool) (mirrorspec.Status, error) {
-	return s.control(ctx, name, patterns, func(m *catalog.Mirror, topics []string) error {
+	return s.control(ctx, name, patterns, func(m *mirrors.Mirror, topics []string) error {
 		if err := m.Settings.CheckCredentials(); err != nil {
 			return fmt.Errorf("%w; %s", err, restoredWithoutSecrets)
 		}
@@ -368,7 +368,7 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 			if t.Paused = false; m.Settings.Adopt && (t.Stop.Reason == mirrorspec.SourceReplaced || t.Stop.Reason == mirrorspec.TopicExists && len(patterns) > 0) {
 				m.Forget(topic) // the controller links it again, which verifies its records
 				if t.Linked() { // moved groups and a forced promotion need the rest of the entry
-					t.Link, t.Stop = uuid.Nil, catalog.Stop{}
+					t.Link, t.Stop = uuid.Nil, mirrors.Stop{}
 					m.Topics[topic] = t
 				}
 				continue
@@ -381,7 +381,7 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 					m.Partitions[name] = p
 				} else if p.Stop.Reason != "" {
 					p.Recheck = p.Recheck || p.Stop.Reason == mirrorspec.Diverged
-					p.SkipGap, p.Stop = skipGap, catalog.Stop{}
+					p.SkipGap, p.Stop = skipGap, mirrors.Stop{}
 					m.Partitions[name] = p
 				}
 			}

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -34,7 +34,7 @@ type localMirror struct {
 	settings mirrorspec.Settings
 	copier   *copier.Copier // nil while nothing is copied
 	err      error          // why there is none
-	led      map[catalog.ProgressKey]ledPartition
+	led      map[mirrors.ProgressKey]ledPartition
 	connect  func(...kgo.Opt) (*source.Client, error)
 	// A verification obeys both throttles, so that it shares the rate with the copy, and has a limit without one.
 	copying, verifying source.Throttle
@@ -85,9 +85,9 @@ func (s *Service) assign() (complete bool) {
 	return complete
 }
 
-func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool) {
+func (s *Service) assignMirror(m *mirrors.Mirror, l *localMirror) (complete bool) {
 	old, assigned, all := l.led, map[copier.Assignment]*copier.Stats{}, 0
-	l.led, complete = map[catalog.ProgressKey]ledPartition{}, true
+	l.led, complete = map[mirrors.ProgressKey]ledPartition{}, true
 	linked, linkedHere := 0, 0
 	for name, t := range m.Topics {
 		e := s.localTopic(t)
@@ -106,7 +106,7 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 				complete = false
 				continue
 			}
-			key := catalog.ProgressKey{Link: cmp.Or(t.Link, t.LocalID), Partition: number} // a resumed topic may have no link yet
+			key := mirrors.ProgressKey{Link: cmp.Or(t.Link, t.LocalID), Partition: number} // a resumed topic may have no link yet
 			p := ledPartition{stats: old[key].stats, Assignment: copier.Assignment{
 				Partition: source.Partition{Topic: name, Number: number}, Link: t.Link, Source: t.Source, Traits: t.Traits,
 				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Added: t.Initial > 0 && number >= t.Initial,
@@ -151,7 +151,7 @@ func (s *Service) connector(settings *mirrorspec.Settings) func(...kgo.Opt) (*so
 	return c.Connect
 }
 
-func (s *Service) startCopier(m *catalog.Mirror, l *localMirror) (*copier.Copier, error) {
+func (s *Service) startCopier(m *mirrors.Mirror, l *localMirror) (*copier.Copier, error) {
 	client, err := l.connect(kgo.ConnIdleTimeout(copierIdleTimeout))
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (s *Service) startCopier(m *catalog.Mirror, l *localMirror) (*copier.Copier
 			here, _ = topicconfig.Parse(planConfigs(topic, configs, m.Settings.Configs, false).values, 1)
 			return there, here
 		},
-		TraitsOf: func(topic string, configs map[string]source.Config) catalog.Traits {
+		TraitsOf: func(topic string, configs map[string]source.Config) mirrors.Traits {
 			return planConfigs(topic, configs, nil, false).traits
 		},
 	}), nil
@@ -225,17 +225,17 @@ func (s *Service) keepSourceEnds() {
 	}
 }
 
-func (s *Service) unsavedSourceEnds() map[catalog.ProgressKey]catalog.SourceEnd {
+func (s *Service) unsavedSourceEnds() map[mirrors.ProgressKey]mirrors.SourceEnd {
 	s.local.mu.Lock()
 	defer s.local.mu.Unlock()
-	ends, now := map[catalog.ProgressKey]catalog.SourceEnd{}, time.Now()
+	ends, now := map[mirrors.ProgressKey]mirrors.SourceEnd{}, time.Now()
 	for _, l := range s.local.mirrors {
 		for key, p := range l.led {
 			end, seenAt := p.stats.SourceEnd()
 			silent := now.Sub(seenAt) > s.o.Interval/4
 			if lag, failure := p.stats.Lag(); end >= 0 && (lag > s.o.Interval/2 || silent && failure != "") {
 				if stored := s.catalog.SourceEnd(key); seenAt.After(stored.SeenAt) && (silent || end != stored.Offset) {
-					ends[key] = catalog.SourceEnd{Offset: end, SeenAt: seenAt, BehindSince: now.Add(-lag)}
+					ends[key] = mirrors.SourceEnd{Offset: end, SeenAt: seenAt, BehindSince: now.Add(-lag)}
 				}
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
@@ -33,7 +33,7 @@ var repartitionName = regexp.MustCompile(`-(repartition|subscription-(registrati
 type plannedConfigs struct {
 	values  map[string]string
 	skipped []string
-	traits  catalog.Traits
+	traits  mirrors.Traits
 }
 
 // planConfigs translates the effective configs of a source topic. What cannot be translated keeps more records, not fewer.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
 
@@ -99,7 +99,7 @@ func TestChangesNeverDisableTiering(t *testing.T) {
 
 func TestReportFitsBesideTheSettings(t *testing.T) {
 	list := shortened(slices.Repeat([]string{strings.Repeat("<\x01", maxText)}, 2*maxListed))
-	d := catalog.Definition{LastSync: catalog.LastSync{Clamped: list}}
+	d := mirrors.Definition{LastSync: mirrors.LastSync{Clamped: list}}
 	d.Promotion.Blockers, d.Promotion.Warnings, d.Promotion.ClampedGroups, d.Promotion.Earlier = list, list, list, list
 	if d.Size() > 64<<10-maxDefinition || !strings.HasPrefix(list[len(list)-1], "and ") {
 		t.Errorf("%d bytes in %d items", d.Size(), len(list))

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -78,7 +78,7 @@ func (s *Service) supervise(ctx context.Context, term uint64) error {
 	}
 }
 
-func (s *Service) keepSyncStates(c *catalog.Catalog, controls bool) {
+func (s *Service) keepSyncStates(c *mirrors.Catalog, controls bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kept := map[uuid.UUID]bool{}
@@ -91,7 +91,7 @@ func (s *Service) keepSyncStates(c *catalog.Catalog, controls bool) {
 	maps.DeleteFunc(s.syncs, func(id uuid.UUID, _ *syncState) bool { return !kept[id] })
 }
 
-func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint64) *runner {
+func (s *Service) startRunner(ctx context.Context, m *mirrors.Mirror, term uint64) *runner {
 	s.mu.Lock()
 	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, groups: m.Settings.Groups, term: term, state: s.syncs[m.ID]}
 	s.mu.Unlock()
@@ -133,9 +133,9 @@ func (r *runner) run(ctx context.Context) {
 }
 
 // mirror returns the current state of the runner's revision.
-func (r *runner) mirror() (*catalog.Mirror, error) { return r.own(r.catalog.Load()) }
+func (r *runner) mirror() (*mirrors.Mirror, error) { return r.own(r.catalog.Load()) }
 
-func (r *runner) own(c *catalog.Catalog) (*catalog.Mirror, error) {
+func (r *runner) own(c *mirrors.Catalog) (*mirrors.Mirror, error) {
 	if m := c.Mirrors[r.name]; m != nil && m.ID == r.id && m.Revision == r.revision {
 		return m, nil
 	}
@@ -143,7 +143,7 @@ func (r *runner) own(c *catalog.Catalog) (*catalog.Mirror, error) {
 }
 
 // confirm is mirror before a change that the catalog cannot guard. A deposed controller fails it.
-func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
+func (r *runner) confirm(ctx context.Context) (*mirrors.Mirror, error) {
 	if err := cmp.Or(r.meta.AwaitCommitted(ctx), r.meta.AwaitApplied(ctx)); err != nil {
 		return nil, err
 	} else if !r.meta.Controls(r.term) {
@@ -153,8 +153,8 @@ func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
 }
 
 // update changes the mirror, unless a request has changed it since the runner started.
-func (r *runner) update(ctx context.Context, change func(*catalog.Mirror) error) error {
-	return r.catalog.Update(ctx, func(c *catalog.Catalog) error {
+func (r *runner) update(ctx context.Context, change func(*mirrors.Mirror) error) error {
+	return r.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		if _, err := r.own(c); err != nil || !r.meta.Controls(r.term) {
 			return errSuperseded
 		}
@@ -189,7 +189,7 @@ func (s *Service) releaseRegistry(ctx context.Context, skipIDs int32) error {
 	if err := schemasync.Release(ctx, s.o.Schemas, skipIDs); err != nil {
 		return fmt.Errorf("end the IMPORT mode of the schema registry: %w", err)
 	}
-	return s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	return s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		c.Importing = c.Importing && c.Importer() != ""
 		return nil
 	})

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -61,7 +61,7 @@ func withTopics(topics map[string][]string) (items []string) {
 }
 
 // configWarnings names the source's configs that do not apply here.
-func (s *Service) configWarnings(m *catalog.Mirror, topics []string) []string {
+func (s *Service) configWarnings(m *mirrors.Mirror, topics []string) []string {
 	skipped := map[string][]string{}
 	for _, name := range topics {
 		local := s.localTopic(m.Topics[name])
@@ -109,7 +109,7 @@ func (x *topicSync) watchTrims(ctx context.Context) error {
 	if len(trimmed) == 0 {
 		return nil
 	}
-	return x.update(ctx, func(m *catalog.Mirror) error {
+	return x.update(ctx, func(m *mirrors.Mirror) error {
 		for name, is := range trimmed {
 			if t := m.Topics[name]; t.Link == x.m.Topics[name].Link {
 				t.TrimmedAtSource = is

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 func newCopiedBytes() *prometheus.CounterVec {
@@ -62,7 +62,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func (c *collector) collectOnController(m *catalog.Mirror, report *syncReport, gauge func(*prometheus.Desc, float64, ...string)) {
+func (c *collector) collectOnController(m *mirrors.Mirror, report *syncReport, gauge func(*prometheus.Desc, float64, ...string)) {
 	stopped, written := stoppedPartitions(m), 0
 	for _, reason := range mirrorspec.StopReasons() {
 		gauge(c.stopped, float64(stopped[reason]), reason)

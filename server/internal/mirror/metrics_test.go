@@ -6,13 +6,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 func TestAddedGroupsKeepTheAgeOfTheLastCopy(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	m := &catalog.Mirror{}
+	m := &mirrors.Mirror{}
 	m.Settings.Groups, m.LastSync.Groups = []string{"app"}, now.Add(-time.Second)
 	state := newSyncState(m)
 	state.since = now.Add(-time.Hour)

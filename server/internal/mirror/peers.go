@@ -12,11 +12,11 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // reportTimeout is how long a status waits for a node.
@@ -93,7 +93,7 @@ type reports struct {
 	warnings   []string
 }
 
-func (s *Service) gather(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror) reports {
+func (s *Service) gather(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mirror) reports {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	all := reports{partitions: map[source.Partition]partitionReport{}}
@@ -121,7 +121,7 @@ func (s *Service) gather(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 }
 
 // position returns the report of a partition. What its leader does not know is taken from the metadata, or is -1.
-func (s *Service) position(all reports, t catalog.Topic, p source.Partition) partitionReport {
+func (s *Service) position(all reports, t mirrors.Topic, p source.Partition) partitionReport {
 	r, found := all.partitions[p]
 	if !found {
 		r = partitionReport{
@@ -129,7 +129,7 @@ func (s *Service) position(all reports, t catalog.Topic, p source.Partition) par
 		}
 	}
 	if r.SourceEnd < 0 {
-		stored := s.catalog.SourceEnd(catalog.ProgressKey{Link: t.Link, Partition: p.Number})
+		stored := s.catalog.SourceEnd(mirrors.ProgressKey{Link: t.Link, Partition: p.Number})
 		r.SourceEnd, r.SourceSeenAt = stored.Offset, stored.SeenAt
 	}
 	r.SourceSeenAt = r.SourceSeenAt.UTC().Truncate(time.Millisecond)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -24,7 +24,7 @@ const (
 )
 
 // slowProducers warns of the topics whose silence proves nothing, because their last records are further apart.
-func (s *Service) slowProducers(ctx context.Context, m *catalog.Mirror, topics []string, quietFor, timeout time.Duration) []string {
+func (s *Service) slowProducers(ctx context.Context, m *mirrors.Mirror, topics []string, quietFor, timeout time.Duration) []string {
 	if quietFor <= 0 {
 		return nil
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.Promo
 			return mirrorspec.Promotion{}, fmt.Errorf("%w; if it is lost, promote by force", err)
 		}
 	}
-	err = s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	err = s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		if _, err := find(c, name); err != nil {
 			return err
 		}
@@ -58,13 +58,13 @@ func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.Promo
 	return *promotionOf(m), nil
 }
 
-func unpromoted(m *catalog.Mirror, patterns []string) ([]string, error) {
+func unpromoted(m *mirrors.Mirror, patterns []string) ([]string, error) {
 	topics, err := selectTopics(m, patterns)
 	return slices.DeleteFunc(topics, func(name string) bool { return m.Topics[name].Promoted }), err
 }
 
 // begin changes nothing for a repeated request.
-func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error {
+func (s *Service) begin(m *mirrors.Mirror, req mirrorspec.PromoteRequest) error {
 	topics, err := unpromoted(m, req.Topics)
 	running, all := &m.Promotion, len(req.Topics) == 0
 	included := (running.All || !all) && !slices.ContainsFunc(topics, func(name string) bool { return !m.Promotes(m.Topics[name]) })
@@ -84,7 +84,7 @@ func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error 
 		return errorf(mirrorspec.ErrPromotionBlocked, "%s", strings.Join(shortened(obstacles), "; "))
 	}
 	now := s.now()
-	m.Promotion = catalog.Promotion{
+	m.Promotion = mirrors.Promotion{
 		Promotion: mirrorspec.Promotion{ID: running.ID + 1, State: mirrorspec.PromotionRunning, Force: req.Force, StartedAt: now},
 		All:       all, QuietFor: req.QuietFor, Deadline: now.Add(req.Timeout), Frozen: req.Force, Earlier: carriedWarnings(running),
 	}
@@ -97,12 +97,12 @@ func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error 
 	return nil
 }
 
-func (s *Service) fail(p *catalog.Promotion, blockers []string) {
+func (s *Service) fail(p *mirrors.Promotion, blockers []string) {
 	p.State, p.EndedAt, p.Frozen, p.Blockers = mirrorspec.PromotionFailed, s.now(), false, shortened(blockers)
 }
 
 // obstacles are the blockers of a planned promotion that need an operator.
-func (s *Service) obstacles(m *catalog.Mirror, topics []string) (list []string) {
+func (s *Service) obstacles(m *mirrors.Mirror, topics []string) (list []string) {
 	if m.Paused {
 		return []string{"the mirror is paused: resume it"}
 	} else if m.Standby.Halted != "" {
@@ -146,7 +146,7 @@ type observation struct {
 }
 
 // observe reads the source first, so equal ends mean that the copy has all that the source had.
-func (s *Service) observe(ctx context.Context, client *source.Client, m *catalog.Mirror, topics []string) (o observation) {
+func (s *Service) observe(ctx context.Context, client *source.Client, m *mirrors.Mirror, topics []string) (o observation) {
 	o.ends = map[source.Partition]int64{}
 	metadata, err := client.Describe(ctx, append([]string{}, topics...))
 	if err != nil {
@@ -239,7 +239,7 @@ func (s *Service) findDeletedGroups(ctx context.Context, o *observation, topics 
 }
 
 // syncFailures lists the metadata that cannot be copied now. It omits the errors of topics, which may concern others.
-func syncFailures(m *catalog.Mirror, topics []string, report *syncReport) (list []string) {
+func syncFailures(m *mirrors.Mirror, topics []string, report *syncReport) (list []string) {
 	report = cmp.Or(report, &syncReport{})
 	for _, topic := range topics {
 		if why := report.Outdated[topic]; why != "" && len(m.Settings.Groups) > 0 {
@@ -254,7 +254,7 @@ func syncFailures(m *catalog.Mirror, topics []string, report *syncReport) (list 
 	return list
 }
 
-func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror, topics []string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
+func (s *Service) dryRun(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mirror, topics []string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
 	p := mirrorspec.Promotion{State: mirrorspec.PromotionDryRun, Force: req.Force, Topics: append([]string{}, topics...), StartedAt: s.now()}
 	var o observation
 	if m.Settings.Standby {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 const (
@@ -52,7 +52,7 @@ func (r *runner) showBlockers(ctx context.Context, blockers []string) error {
 	if m, err := r.mirror(); err != nil || slices.Equal(m.Promotion.Blockers, shortened(blockers)) {
 		return err
 	}
-	return r.update(ctx, func(m *catalog.Mirror) error {
+	return r.update(ctx, func(m *mirrors.Mirror) error {
 		if m.Promotion.Running() {
 			m.Promotion.Blockers = shortened(blockers)
 		}
@@ -61,7 +61,7 @@ func (r *runner) showBlockers(ctx context.Context, blockers []string) error {
 }
 
 func (r *runner) freeze(ctx context.Context, frozen bool) error {
-	return r.update(ctx, func(m *catalog.Mirror) error {
+	return r.update(ctx, func(m *mirrors.Mirror) error {
 		if m.Promotion.Running() && !m.Promotion.Committed {
 			m.Promotion.Frozen = frozen
 		}
@@ -70,7 +70,7 @@ func (r *runner) freeze(ctx context.Context, frozen bool) error {
 }
 
 // promoting lists the topics that the running promotion has yet to promote.
-func promoting(m *catalog.Mirror) (topics []string) {
+func promoting(m *mirrors.Mirror) (topics []string) {
 	for name, t := range m.Topics {
 		if m.Promotes(t) && !t.Promoted {
 			topics = append(topics, name)
@@ -81,7 +81,7 @@ func promoting(m *catalog.Mirror) (topics []string) {
 }
 
 // attempt waits for a quiet source, and then tries to commit a planned promotion. After its deadline, it fails it.
-func (r *runner) attempt(ctx context.Context, m *catalog.Mirror) error {
+func (r *runner) attempt(ctx context.Context, m *mirrors.Mirror) error {
 	remaining := m.Promotion.Deadline.Sub(r.now())
 	if remaining <= 0 {
 		return r.giveUp(ctx, func(blockers []string) []string { return append([]string{"the timeout has expired"}, blockers...) })
@@ -108,7 +108,7 @@ func (r *runner) attempt(ctx context.Context, m *catalog.Mirror) error {
 }
 
 func (r *runner) giveUp(ctx context.Context, why func(blockers []string) []string) error {
-	return r.update(ctx, func(m *catalog.Mirror) error {
+	return r.update(ctx, func(m *mirrors.Mirror) error {
 		if p := &m.Promotion; p.Running() && !p.Committed {
 			r.fail(p, why(p.Blockers))
 			r.o.Logger.Warn("a planned promotion has failed; mirroring continues", "mirror", r.name, "blockers", p.Blockers)
@@ -207,7 +207,7 @@ func (r *runner) finish(ctx context.Context, quiet *observation) error {
 var errNewAtSource = errors.New("the source has new topics or partitions")
 
 // force needs no source. It waits briefly for the copied records to be committed, so that its report is exact.
-func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
+func (r *runner) force(ctx context.Context, m *mirrors.Mirror) error {
 	topics := promoting(m)
 	var all reports
 	unsettled := func() bool {
@@ -233,21 +233,21 @@ func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
 }
 
 // commit stores that the topics are promoted. From then on, the promotion cannot fail.
-func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []string, o *observation) error {
+func (r *runner) commit(ctx context.Context, seen *mirrors.Mirror, topics []string, o *observation) error {
 	highest := int64(0)
 	if r.standby != nil {
 		r.meta.View(func(img *meta.Image) { highest = img.NextProducer() })
 	}
 	for _, name := range topics {
 		for t, number := seen.Topics[name], int32(0); number < t.Partitions; number++ {
-			progress, _ := r.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number})
+			progress, _ := r.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: number})
 			highest = max(highest, progress.Producer)
 		}
 	}
 	if err := r.reserveProducerIDs(ctx, highest); err != nil {
 		return err
 	}
-	return r.update(ctx, func(m *catalog.Mirror) error {
+	return r.update(ctx, func(m *mirrors.Mirror) error {
 		p := &m.Promotion
 		if !p.Running() || p.Committed || !p.Frozen {
 			return errSuperseded
@@ -258,13 +258,13 @@ func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []stri
 		}
 		for _, at := range r.assess(&p.Promotion, m, topics, o) {
 			name := source.Partition{Topic: at.Topic, Number: at.Partition}
-			m.Partitions[name] = catalog.Partition{Lost: m.Partitions[name].Lost, Promoted: &at.Position}
+			m.Partitions[name] = mirrors.Partition{Lost: m.Partitions[name].Lost, Promoted: &at.Position}
 		}
 		for _, name := range topics {
 			if t := m.Topics[name]; r.localTopic(t) == nil {
 				m.Forget(name)
 			} else {
-				t.Promoted, t.Promotion, t.Forced, t.Paused, t.Stop = true, p.ID, p.Force, false, catalog.Stop{}
+				t.Promoted, t.Promotion, t.Forced, t.Paused, t.Stop = true, p.ID, p.Force, false, mirrors.Stop{}
 				m.Topics[name] = t
 			}
 		}
@@ -273,7 +273,7 @@ func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []stri
 		}
 		p.Committed, p.Blockers = true, nil
 		if rest, _ := unpromoted(m, nil); len(rest) == 0 {
-			m.Promoted, m.Paused, m.Restored, m.LastSync = true, false, false, catalog.LastSync{}
+			m.Promoted, m.Paused, m.Restored, m.LastSync = true, false, false, mirrors.LastSync{}
 		}
 		return nil
 	})
@@ -285,7 +285,7 @@ func (s *Service) reserveProducerIDs(ctx context.Context, highest int64) error {
 }
 
 // complete opens the registry before the topics, because producers register their schemas first.
-func (r *runner) complete(ctx context.Context, m *catalog.Mirror) error {
+func (r *runner) complete(ctx context.Context, m *mirrors.Mirror) error {
 	if r.standby != nil {
 		if err := r.standby.takeOver(ctx, m); err != nil {
 			return err
@@ -320,7 +320,7 @@ func (r *runner) complete(ctx context.Context, m *catalog.Mirror) error {
 		return err
 	}
 	r.gather(ctx, r.catalog.Load(), m) // the live nodes have then applied what an earlier controller has changed
-	return r.update(ctx, func(m *catalog.Mirror) error {
+	return r.update(ctx, func(m *mirrors.Mirror) error {
 		if p := &m.Promotion; p.Running() {
 			p.State, p.EndedAt, p.Frozen, p.Blockers = mirrorspec.PromotionComplete, r.now(), false, nil
 			r.o.Logger.Info("a mirror has promoted topics", "mirror", r.name, "forced", p.Force, "last", m.Promoted)

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 const retainedRecords = "records that the source has deleted are still readable here; trim them if they were erased on purpose"
 
 // assess fills in what a promotion may lose, and returns the positions of its partitions.
-func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []string, o *observation) (positions []mirrorspec.PromotedPartition) {
+func (s *Service) assess(p *mirrorspec.Promotion, m *mirrors.Mirror, topics []string, o *observation) (positions []mirrorspec.PromotedPartition) {
 	var warnings, validated []string
 	sync := cmp.Or(o.reports.sync, new(newSyncState(m).report(m)))
 	if m.Settings.Schemas != "" {
@@ -72,7 +72,7 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 }
 
 // warningsAbout returns the warnings of the nodes and of the synchronizations.
-func (all *reports) warningsAbout(m *catalog.Mirror) (warnings []string) {
+func (all *reports) warningsAbout(m *mirrors.Mirror) (warnings []string) {
 	sync := cmp.Or(all.sync, new(newSyncState(m).report(m)))
 	for _, kind := range kindsOf(&m.Settings) {
 		warnings = append(warnings, sync.Warnings[kind]...)
@@ -91,7 +91,7 @@ func lastCopied(what string, at time.Time) string {
 	return what + " were last copied at " + at.Format(time.RFC3339)
 }
 
-func partitionWarnings(id source.Partition, state catalog.Partition) (warnings []string) {
+func partitionWarnings(id source.Partition, state mirrors.Partition) (warnings []string) {
 	for _, lost := range state.Lost {
 		warnings = append(warnings, fmt.Sprintf("the source had deleted records before they were copied: %s lacks offsets %d to %d", id, lost.From, lost.To-1))
 	}
@@ -104,7 +104,7 @@ func partitionWarnings(id source.Partition, state catalog.Partition) (warnings [
 }
 
 // promotionOf returns the latest promotion, or nil. It includes what earlier forced ones may have lost.
-func promotionOf(m *catalog.Mirror) *mirrorspec.Promotion {
+func promotionOf(m *mirrors.Mirror) *mirrorspec.Promotion {
 	if m.Promotion.ID == 0 {
 		return nil
 	}
@@ -127,7 +127,7 @@ func promotionOf(m *catalog.Mirror) *mirrorspec.Promotion {
 }
 
 // carriedWarnings returns what the next promotion must keep of the reports so far.
-func carriedWarnings(p *catalog.Promotion) []string {
+func carriedWarnings(p *mirrors.Promotion) []string {
 	var own []string
 	if p.Force {
 		own = slices.Clone(p.Warnings)

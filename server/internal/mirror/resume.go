@@ -13,7 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -90,7 +90,7 @@ func (s *Service) MirroredSince(group string, topics []string) map[string]int64 
 }
 
 // resumable returns the topics on which a group follows a mirror's source.
-func (s *Service) resumable(m *catalog.Mirror, group string, topics []string) []string {
+func (s *Service) resumable(m *mirrors.Mirror, group string, topics []string) []string {
 	if m.Paused || m.Standby.Halted != "" || !m.Settings.MatchesGroup(group) {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (s *Service) SourceOffsets(ctx context.Context, group string, topics []stri
 
 // lastCommits fails if the consumer should retry. Once it has waited long enough, the result is what is known.
 // It outlasts a canceled request, or a client with a short timeout would never have waited long enough.
-func (s *Service) lastCommits(m *catalog.Mirror, group string, topics []string) (offsets []coordinator.Committed, _ error) {
+func (s *Service) lastCommits(m *mirrors.Mirror, group string, topics []string) (offsets []coordinator.Committed, _ error) {
 	r, began := s.resumerOf(m), time.Now()
 	r.mu.Lock()
 	late, silent := r.late[group].at(began, s.o.Interval), began.Before(r.silentUntil)
@@ -189,7 +189,7 @@ func (r *resumer) makeRoom(now time.Time) bool {
 }
 
 // awaitCommits returns a group's offsets at the source. With errBeyondCopy, they are clamped to the local logs.
-func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirror, group string, topics []string, waits bool,
+func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *mirrors.Mirror, group string, topics []string, waits bool,
 ) (offsets []coordinator.Committed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
@@ -245,7 +245,7 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 }
 
 // resumerOf returns a resumer that lasts until its mirror is promoted or deleted.
-func (s *Service) resumerOf(m *catalog.Mirror) *resumer {
+func (s *Service) resumerOf(m *mirrors.Mirror) *resumer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r := s.resumers[m.ID]; r != nil {
@@ -271,7 +271,7 @@ func (s *Service) resumerOf(m *catalog.Mirror) *resumer {
 	return r
 }
 
-func (r *resumer) connect(m *catalog.Mirror, dial source.Dial) (*source.Client, error) {
+func (r *resumer) connect(m *mirrors.Mirror, dial source.Dial) (*source.Client, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {

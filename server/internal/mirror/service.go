@@ -25,13 +25,13 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
 	"github.com/chroniklog/chronik/server/internal/egress"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
@@ -88,7 +88,7 @@ type Service struct {
 	meta     *metalog.Log
 	replicas *hosted.Replicas
 	topics   *topicadmin.Admin
-	catalog  *catalog.Store
+	catalog  *mirrors.Store
 	feed     *feed.Server
 	dialer   *egress.Dialer
 	acls     *aclsync.Syncer
@@ -120,7 +120,7 @@ func New(o Options) (_ *Service, err error) {
 		return nil, err
 	}
 	s.meta, s.replicas, _ = o.Broker.Internals()
-	s.catalog, s.acls, s.topics = catalog.NewStore(s.meta), aclsync.New(s.meta, o.Security), o.Broker.MirrorAdmin(s.awaits)
+	s.catalog, s.acls, s.topics = mirrors.NewStore(s.meta), aclsync.New(s.meta, o.Security), o.Broker.MirrorAdmin(s.awaits)
 	s.verifications = verifications{
 		requested: make(chan struct{}, parallelVerifications), copying: make(chan struct{}, parallelVerifications), jobs: map[verifyRequest]*verifyJob{},
 	}
@@ -176,7 +176,7 @@ func (s *Service) awaits(topic string) (mirror string) {
 }
 
 // localTopic returns the local copy of a linked topic, or nil if it was deleted.
-func (s *Service) localTopic(t catalog.Topic) *hosted.TopicEntry {
+func (s *Service) localTopic(t mirrors.Topic) *hosted.TopicEntry {
 	return s.replicas.Cache().TopicByID(server.TopicID(t.LocalID))
 }
 
@@ -184,7 +184,7 @@ func (s *Service) localTopic(t catalog.Topic) *hosted.TopicEntry {
 func (s *Service) CopyStart(topic server.Topic, partition int32) int64 {
 	for _, m := range s.catalog.Load().Mirrors {
 		if t := m.Topics[topic.Name]; t.Linked() && server.TopicID(t.LocalID) == topic.ID {
-			progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: partition})
+			progress, _ := s.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: partition})
 			return progress.Start
 		}
 	}
@@ -194,7 +194,7 @@ func (s *Service) CopyStart(topic server.Topic, partition int32) int64 {
 func (s *Service) now() time.Time { return s.o.Now().UTC().Truncate(time.Millisecond) }
 
 // find returns a mirror, or an ErrUnknown.
-func find(c *catalog.Catalog, name string) (*catalog.Mirror, error) {
+func find(c *mirrors.Catalog, name string) (*mirrors.Mirror, error) {
 	if m := c.Mirrors[name]; m != nil {
 		return m, nil
 	}

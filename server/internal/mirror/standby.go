@@ -9,11 +9,11 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // A standby is a mirror of a whole cluster. Its records and group offsets are copied like any mirror's, and the
@@ -79,7 +79,7 @@ type standby struct {
 }
 
 // newStandby continues with what the last runner knew, unless the source or the local logs are being replaced.
-func (r *runner) newStandby(m *catalog.Mirror) *standby {
+func (r *runner) newStandby(m *mirrors.Mirror) *standby {
 	if r.state.copy == nil || m.Standby.Adopting {
 		r.state.copy = newSourceCopy()
 	}
@@ -174,7 +174,7 @@ func (s *standby) round(ctx context.Context, fence *feed.FenceRequest) (res feed
 var errRewound = errors.New("a log has become shorter, so the state is read again")
 
 // accept takes the metadata of a response, unless following it would destroy the copy.
-func (s *standby) accept(ctx context.Context, res *feed.Response) (*catalog.Mirror, error) {
+func (s *standby) accept(ctx context.Context, res *feed.Response) (*mirrors.Mirror, error) {
 	m, err := s.confirm(ctx)
 	if err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func (s *standby) accept(ctx context.Context, res *feed.Response) (*catalog.Mirr
 	if res.Cluster.Index < s.cursor.Index || res.Cluster.Mark < s.cursor.Mark {
 		const why = "the source's metadata is older than this copy, as after a restore of its disks; " +
 			"promote this standby by force, or follow the source with chronik mirror create --standby --replace --adopt"
-		return nil, cmp.Or(s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Halted = why; return nil }), errors.New(why))
+		return nil, cmp.Or(s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.Halted = why; return nil }), errors.New(why))
 	}
 	if err := s.checkFollowable(&res.Cluster); err != nil {
 		return nil, err

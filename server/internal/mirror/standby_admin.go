@@ -15,12 +15,12 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // ServeStandby executes the request of a standby that copies this cluster.
@@ -49,7 +49,7 @@ func (s *Service) Unfence(ctx context.Context) error {
 }
 
 // checkRole keeps a standby from sharing its cluster with another mirror, and from replacing anything without adopt.
-func (s *Service) checkRole(c *catalog.Catalog, name string, settings *mirrorspec.Settings) error {
+func (s *Service) checkRole(c *mirrors.Catalog, name string, settings *mirrorspec.Settings) error {
 	switch m := c.Mirrors[name]; {
 	case m != nil && m.Settings.Standby != settings.Standby:
 		return mirrorspec.Invalidf("standby cannot be changed: it is %t for mirror %s", m.Settings.Standby, name)
@@ -146,21 +146,21 @@ func (s *Service) checkSecretFile(there *feed.Cluster) error {
 }
 
 // beginStandby updates a definition for new settings.
-func (s *Service) beginStandby(m *catalog.Mirror, created bool, sourceID string, adopt bool) {
+func (s *Service) beginStandby(m *mirrors.Mirror, created bool, sourceID string, adopt bool) {
 	switch {
 	case created && len(s.contents()) == 0:
 		m.Standby.AccountsOf = s.o.Broker.Cluster().ClusterID
 	case adopt && (created || m.SourceClusterID != sourceID || m.Standby.Halted != ""):
-		m.Standby = catalog.Standby{Adopting: true, AdoptedAt: s.now(), AccountsOf: m.Standby.AccountsOf}
+		m.Standby = mirrors.Standby{Adopting: true, AdoptedAt: s.now(), AccountsOf: m.Standby.AccountsOf}
 		for name, t := range m.Topics { // the ids keep clients from deleting the topics
 			m.Forget(name)
-			m.Topics[name] = catalog.Topic{LocalID: t.LocalID}
+			m.Topics[name] = mirrors.Topic{LocalID: t.LocalID}
 		}
 	}
 }
 
 // checkWhole rejects a selection of a standby's topics.
-func checkWhole(m *catalog.Mirror, patterns []string) error {
+func checkWhole(m *mirrors.Mirror, patterns []string) error {
 	if m.Settings.Standby && len(patterns) > 0 {
 		return mirrorspec.Invalidf("%s is a standby, whose topics are paused, resumed and promoted together; omit the topics", m.Name)
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -28,7 +28,7 @@ import (
 
 // adopt turns the local topics into prefixes of the source's, before anything is copied. A partition's fork is the
 // offset from which it may differ. State is rewound before the logs, and every step is safe to repeat.
-func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
+func (s *standby) adopt(ctx context.Context, m *mirrors.Mirror) error {
 	if err := cmp.Or(s.checkAllRunning(), s.awaitNodes(ctx)); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 	if err != nil {
 		return err
 	}
-	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Adopting = false; return nil })
+	return s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.Adopting = false; return nil })
 }
 
 // rewindState forgets what refers to records from the forks on. The next checkpoint copies all state again.
@@ -133,7 +133,7 @@ func (s *standby) separatingTakeovers(e *hosted.TopicEntry) []domain.Takeover {
 }
 
 // findForks compares records only if no promotion has recorded the forks.
-func (s *standby) findForks(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, offsets []server.PartitionOffsets, takeovers []domain.Takeover) (forks []int64, err error) {
+func (s *standby) findForks(ctx context.Context, m *mirrors.Mirror, e *hosted.TopicEntry, offsets []server.PartitionOffsets, takeovers []domain.Takeover) (forks []int64, err error) {
 	forks = make([]int64, len(offsets))
 	if !s.sourceHad(e) {
 		return forks, nil
@@ -165,11 +165,11 @@ func (l brokerLog) ReadContext(ctx context.Context, from int64, maxBytes int, is
 }
 
 // firstDifference returns the end of the local log if there is none.
-func (s *standby) firstDifference(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, p server.PartitionOffsets) (int64, error) {
+func (s *standby) firstDifference(ctx context.Context, m *mirrors.Mirror, e *hosted.TopicEntry, p server.PartitionOffsets) (int64, error) {
 	throttle := new(source.Throttle)
 	throttle.SetRate(m.Settings.Throttle)
 	v := verify.Partition(ctx, s.client, verify.Target{
-		Partition: source.Partition{Topic: p.Topic, Number: p.Partition}, Source: source.Identity{ClusterID: m.SourceClusterID, TopicID: uuid.UUID(e.Topic.ID)},
+		Partition: source.Partition{Topic: p.Topic, Number: p.Partition}, Source: mirrorspec.Identity{ClusterID: m.SourceClusterID, TopicID: uuid.UUID(e.Topic.ID)},
 		Log: brokerLog{s.o.Broker, p}, Range: mirrorspec.Range{To: p.Offsets.LogEnd}, Compacted: e.Limits.EverCompacted(),
 		Throttles: []*source.Throttle{throttle},
 	})
@@ -185,7 +185,7 @@ func (s *standby) firstDifference(ctx context.Context, m *catalog.Mirror, e *hos
 	return 0, fmt.Errorf("compare %s/%d with the source: %s", p.Topic, p.Partition, v.Detail)
 }
 
-func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, forks []int64, caughtUpAt time.Time) error {
+func (s *standby) adoptTopic(ctx context.Context, m *mirrors.Mirror, e *hosted.TopicEntry, forks []int64, caughtUpAt time.Time) error {
 	cuts, err := s.setAside(ctx, e, byPartition(forks), m.Standby.AdoptedAt)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (s *standby) emptyTrimmed(ctx context.Context, e *hosted.TopicEntry, cuts m
 }
 
 // rewindDiverged continues the diverged partitions that an operator has resumed.
-func (s *standby) rewindDiverged(ctx context.Context, m *catalog.Mirror) error {
+func (s *standby) rewindDiverged(ctx context.Context, m *mirrors.Mirror) error {
 	for name, state := range m.Partitions {
 		e := s.localTopic(m.Topics[name.Topic])
 		if state.RewindAt.IsZero() || e == nil {
@@ -263,7 +263,7 @@ func (s *standby) rewindDiverged(ctx context.Context, m *catalog.Mirror) error {
 			err = s.rewind(ctx, e, cuts, m.Topics[name.Topic].Link, s.now())
 		}
 		if err == nil {
-			err = s.update(ctx, func(m *catalog.Mirror) error { delete(m.Partitions, name); return nil })
+			err = s.update(ctx, func(m *mirrors.Mirror) error { delete(m.Partitions, name); return nil })
 		}
 		if err != nil {
 			return err

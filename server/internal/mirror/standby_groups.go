@@ -12,14 +12,14 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // switchedLately reports whether consumers may still move here from a source that a planned promotion has fenced.
-func (s *Service) switchedLately(m *catalog.Mirror) bool {
+func (s *Service) switchedLately(m *mirrors.Mirror) bool {
 	const moveWindow = time.Hour
 	return m.Standby.Takeover != 0 && !m.Promotion.Force && s.now().Sub(time.UnixMilli(m.Standby.Takeover)) < moveWindow &&
 		(!m.Standby.Writable || s.meta.ReadOnly().Reason() == "")
@@ -31,7 +31,7 @@ func (s *Service) DetachGroup(ctx context.Context, group string) error {
 		if !s.switchedLately(m) || m.Standby.HasDetached(group) {
 			continue
 		}
-		err := s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+		err := s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 			if m := c.Edit(name); m != nil {
 				m.Standby.Detach(group)
 			}

@@ -14,16 +14,16 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 )
 
 // producersPerCommand keeps a command of long names within a transaction of the metadata store.
 const producersPerCommand = 400
 
 // copyMetadata stores what has changed. Entries come first, so that no topic is readable before its ACLs apply.
-func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result synced, err error) {
+func (s *standby) copyMetadata(ctx context.Context, m *mirrors.Mirror) (result synced, err error) {
 	if s.cluster.Users {
 		if err := s.o.Security.FollowPolicy(ctx, s.cluster.Enforced); err != nil {
 			return result, err
@@ -44,7 +44,7 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 		s.staleTopics = err != nil
 	}
 	if err == nil && m.Standby.SourceMark != s.cursor.Mark {
-		err = s.update(ctx, func(m *catalog.Mirror) error { m.Standby.SourceMark = s.cursor.Mark; return nil })
+		err = s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.SourceMark = s.cursor.Mark; return nil })
 	}
 	result.count = len(s.sourceTopics)
 	for _, entries := range s.spaces {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // defaultFenceLease is how long a source stays read-only if its standby is lost during a promotion.
@@ -175,11 +175,11 @@ func (s *standby) closeTransactions(ctx context.Context) error {
 // undoPartialCommit continues the copying after a commit that was too large to be atomic, and was interrupted.
 func (s *standby) undoPartialCommit(ctx context.Context) error {
 	m, err := s.mirror()
-	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(m.Partitions)), func(p catalog.Partition) bool { return p.Promoted != nil }) &&
-		!slices.ContainsFunc(slices.Collect(maps.Values(m.Topics)), func(t catalog.Topic) bool { return t.Promoted }) {
+	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(m.Partitions)), func(p mirrors.Partition) bool { return p.Promoted != nil }) &&
+		!slices.ContainsFunc(slices.Collect(maps.Values(m.Topics)), func(t mirrors.Topic) bool { return t.Promoted }) {
 		return err
 	}
-	return s.update(ctx, func(m *catalog.Mirror) error {
+	return s.update(ctx, func(m *mirrors.Mirror) error {
 		if m.Promoted {
 			return errSuperseded
 		}
@@ -197,7 +197,7 @@ func (s *standby) undoPartialCommit(ctx context.Context) error {
 
 func (s *standby) sealSource(ctx context.Context, active []string) (err error) {
 	var o observation
-	var m *catalog.Mirror
+	var m *mirrors.Mirror
 	o.reports, err = s.catchUp(ctx, readonly.Sealed)
 	if err == nil {
 		err = s.freeze(ctx, true)

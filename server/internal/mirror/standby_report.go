@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // standbyWarnings names what will work differently here. active are the groups with members at the source.
@@ -32,7 +32,7 @@ func (s *Service) standbyWarnings(ctx context.Context, active []string) (warning
 }
 
 // previewSwitch returns what would block a planned promotion now. It changes nothing at the source.
-func (s *Service) previewSwitch(ctx context.Context, m *catalog.Mirror, topics []string) (blockers, active []string, err error) {
+func (s *Service) previewSwitch(ctx context.Context, m *mirrors.Mirror, topics []string) (blockers, active []string, err error) {
 	if blockers = s.obstacles(m, topics); len(blockers) > 0 {
 		return blockers, nil, nil
 	}
@@ -54,7 +54,7 @@ func (s *Service) previewSwitch(ctx context.Context, m *catalog.Mirror, topics [
 }
 
 // assessStandby returns the warnings that only a standby's promotion has.
-func assessStandby(m *catalog.Mirror, force bool, report *syncReport) (warnings []string) {
+func assessStandby(m *mirrors.Mirror, force bool, report *syncReport) (warnings []string) {
 	if !m.Settings.Standby {
 		return nil
 	}

@@ -16,11 +16,11 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
@@ -140,7 +140,7 @@ func (s *standby) saveSchemas(ctx context.Context, at time.Time) error {
 // note tells the operator what was done to local data. The status keeps the latest notes, and the log has all.
 func (s *standby) note(ctx context.Context, text string) error {
 	text = fmt.Sprintf("%.*s", maxText, text)
-	return s.update(ctx, func(m *catalog.Mirror) error {
+	return s.update(ctx, func(m *mirrors.Mirror) error {
 		if !slices.Contains(m.Standby.SetAside, text) {
 			s.o.Logger.Warn("a standby has local data that its source lacks", "mirror", s.name, "detail", text)
 			all := append([]string{text}, m.Standby.SetAside...)
@@ -175,11 +175,11 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 	}
 	var emptied []int32
 	epoch, truncates := highestEpoch(e)+1, false
-	progress := map[catalog.ProgressKey]catalog.Progress{}
+	progress := map[mirrors.ProgressKey]mirrors.Progress{}
 	for p, cut := range cuts {
-		progress[catalog.ProgressKey{Link: link, Partition: p}] = catalog.Progress{CaughtUpAt: caughtUpAt, Epochs: []convert.Epoch{{Epoch: -1}}}
+		progress[mirrors.ProgressKey{Link: link, Partition: p}] = mirrors.Progress{CaughtUpAt: caughtUpAt, Epochs: []mirrorspec.Epoch{{Epoch: -1}}}
 		if cut == 0 {
-			progress[catalog.ProgressKey{Link: link, Partition: p}] = catalog.Progress{}
+			progress[mirrors.ProgressKey{Link: link, Partition: p}] = mirrors.Progress{}
 			emptied = append(emptied, p)
 		}
 		req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/schema"
@@ -20,7 +20,7 @@ import (
 const skippedEpochs = 256
 
 // planTakeover chooses the id and the first leader epoch of a promotion that is being committed.
-func (s *Service) planTakeover(m *catalog.Mirror) {
+func (s *Service) planTakeover(m *mirrors.Mirror) {
 	epoch := highestEpoch(s.replicas.Cache().All()...)
 	s.meta.View(func(img *meta.Image) {
 		m.Standby.Takeover = s.now().UnixMilli()
@@ -36,7 +36,7 @@ func (s *Service) planTakeover(m *catalog.Mirror) {
 	}
 	for _, t := range m.Topics {
 		for number := range t.Partitions {
-			progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number})
+			progress, _ := s.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: number})
 			epoch = max(epoch, progress.Leader)
 		}
 	}
@@ -44,7 +44,7 @@ func (s *Service) planTakeover(m *catalog.Mirror) {
 }
 
 // takeOver prepares the copied state for this cluster's logs, and makes the cluster writable. It is safe to repeat.
-func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
+func (s *standby) takeOver(ctx context.Context, m *mirrors.Mirror) error {
 	if m.Standby.Writable {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
 	if err := s.awaitNodes(ctx); err != nil {
 		return err
 	}
-	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Writable = true; return nil })
+	return s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.Writable = true; return nil })
 }
 
 // closeLogs returns the final ends of the copies. No copier can append in the new epoch.

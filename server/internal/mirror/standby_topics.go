@@ -16,16 +16,15 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // copyTopics deletes, creates, grows and configures the local topics, and links them for the copiers.
-func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
+func (s *standby) copyTopics(ctx context.Context, m *mirrors.Mirror) error {
 	names := slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(s.sourceTopics)), maps.Keys(m.Topics)))))
 	if len(s.sourceTopics) > maxTopics {
 		return fmt.Errorf("the source has %d topics, and the limit is %d", len(s.sourceTopics), maxTopics)
@@ -36,7 +35,7 @@ func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
 	x := topicSync{runner: s.runner, m: m}
 	var failures []string
 	for round := range slices.Chunk(names, topicsPerRound) {
-		results, errs := make([]catalog.Topic, len(round)), make([]error, len(round))
+		results, errs := make([]mirrors.Topic, len(round)), make([]error, len(round))
 		_ = forEach(len(round), func(i int) error { results[i], errs[i] = s.copyTopic(ctx, m, round[i]); return nil })
 		if err := x.store(ctx, round, results); err != nil {
 			return err
@@ -64,7 +63,7 @@ func forEach(n int, f func(i int) error) error {
 }
 
 // copyTopic returns the topic's new entry, which is zero if the source has deleted it.
-func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string) (t catalog.Topic, err error) {
+func (s *standby) copyTopic(ctx context.Context, m *mirrors.Mirror, name string) (t mirrors.Topic, err error) {
 	t = m.Topics[name]
 	there, exists := s.sourceTopics[name]
 	if t.LocalID != there.ID {
@@ -74,13 +73,13 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 				return t, err
 			}
 		}
-		t = catalog.Topic{}
+		t = mirrors.Topic{}
 	}
 	if !exists {
-		return catalog.Topic{}, nil
+		return mirrors.Topic{}, nil
 	}
 	spec, skipped := s.specOf(name, there, &m.Settings)
-	t.Source, t.Partitions, t.SkippedConfigs = source.Identity{ClusterID: m.SourceClusterID, TopicID: there.ID}, there.Partitions, skipped
+	t.Source, t.Partitions, t.SkippedConfigs = mirrorspec.Identity{ClusterID: m.SourceClusterID, TopicID: there.ID}, there.Partitions, skipped
 	err = s.ensureTopic(ctx, m, there, spec)
 	local := s.replicas.Cache().TopicByID(server.TopicID(there.ID))
 	if err != nil || local == nil {
@@ -88,13 +87,13 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 		t.Stop = createFailed(err)
 		return t, err
 	}
-	t.Stop = catalog.Stop{}
+	t.Stop = mirrors.Stop{}
 	if !t.Linked() {
 		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, s.now(), there.Partitions
 	}
 	err = s.alterTopic(ctx, local, spec.Configs, there.Partitions)
 	values := &cmp.Or(s.localTopic(t), local).Values
-	t.Traits = catalog.Traits{Chronik: true, Standby: true, Compacted: t.Compacted || there.WasCompacted || values.Compact}
+	t.Traits = mirrors.Traits{Chronik: true, Standby: true, Compacted: t.Compacted || there.WasCompacted || values.Compact}
 	if t.Compacted {
 		t.DeleteRetention = values.DeleteRetention
 	}
@@ -102,7 +101,7 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 }
 
 // linkOf is known before the link is stored, so that an adoption can record its progress.
-func linkOf(m *catalog.Mirror, topic uuid.UUID) uuid.UUID {
+func linkOf(m *mirrors.Mirror, topic uuid.UUID) uuid.UUID {
 	return uuid.NewSHA1(m.ID, binary.AppendVarint(topic[:], m.Standby.AdoptedAt.UnixMilli()))
 }
 
@@ -131,7 +130,7 @@ func (s *standby) specOf(name string, there feed.Topic, settings *mirrorspec.Set
 }
 
 // ensureTopic creates a topic with the source's id. It sets a local one aside that has the name.
-func (s *standby) ensureTopic(ctx context.Context, m *catalog.Mirror, there feed.Topic, spec server.TopicSpec) error {
+func (s *standby) ensureTopic(ctx context.Context, m *mirrors.Mirror, there feed.Topic, spec server.TopicSpec) error {
 	id := server.TopicID(there.ID)
 	if local, _ := s.replicas.Cache().Topic(spec.Name); local != nil && local.Topic.ID == id {
 		return nil
@@ -158,7 +157,7 @@ func (s *standby) checkAllRunning() error {
 }
 
 // freeIDs waits until nothing remains of the deleted topics whose ids the source has.
-func (s *standby) freeIDs(ctx context.Context, m *catalog.Mirror) error {
+func (s *standby) freeIDs(ctx context.Context, m *mirrors.Mirror) error {
 	missing := map[server.TopicID]bool{}
 	var retired []string
 	for _, there := range s.sourceTopics {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // Describe returns the status of a mirror.
@@ -39,7 +39,7 @@ func (s *Service) List(ctx context.Context, prefix string) ([]mirrorspec.Status,
 	return list, nil
 }
 
-func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror) mirrorspec.Status {
+func (s *Service) status(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mirror) mirrorspec.Status {
 	all := s.gather(ctx, c, m)
 	status := mirrorspec.Status{
 		Name: m.Name, State: m.State(), Settings: m.Settings.Redacted(), CreatedAt: m.CreatedAt, SourceClusterID: m.SourceClusterID,
@@ -81,7 +81,7 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 	return status
 }
 
-func (s *Service) topicStatus(m *catalog.Mirror, name string, all reports) mirrorspec.TopicStatus {
+func (s *Service) topicStatus(m *mirrors.Mirror, name string, all reports) mirrorspec.TopicStatus {
 	t := m.Topics[name]
 	topic := mirrorspec.TopicStatus{
 		Name: name, State: m.StateOf(t), Reason: t.Stop.Reason, Detail: t.Stop.Detail, SkippedConfigs: t.SkippedConfigs, Partitions: []mirrorspec.PartitionStatus{},
@@ -115,7 +115,7 @@ func (s *Service) topicStatus(m *catalog.Mirror, name string, all reports) mirro
 }
 
 // stoppedPartitions counts them by reason.
-func stoppedPartitions(m *catalog.Mirror) map[string]int {
+func stoppedPartitions(m *mirrors.Mirror) map[string]int {
 	counts := map[string]int{}
 	for _, t := range m.Topics {
 		if !t.Promoted && t.Stop.Reason != "" {

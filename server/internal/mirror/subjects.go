@@ -8,15 +8,15 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // movedSubjects returns a test for the subjects of the topics that are promoted or in promoting, or nil if there are
 // no such topics. It looks at every mirror, because one imports the schemas for all.
-func (s *Service) movedSubjects(c *catalog.Catalog, promoting []string) func(subject string) bool {
+func (s *Service) movedSubjects(c *mirrors.Catalog, promoting []string) func(subject string) bool {
 	topics, some := map[*hosted.TopicEntry]bool{}, false
 	for _, m := range c.Mirrors {
 		for name, t := range m.Topics {
@@ -71,7 +71,7 @@ func subjectsOf(selected map[*hosted.TopicEntry]bool) func(subject string) bool 
 }
 
 // sharesSource reports whether a mirror copies the cluster whose schemas are imported.
-func sharesSource(c *catalog.Catalog, m *catalog.Mirror) bool {
+func sharesSource(c *mirrors.Catalog, m *mirrors.Mirror) bool {
 	importer := c.Mirrors[c.Importer()]
 	return importer != nil && importer.SourceClusterID == m.SourceClusterID
 }
@@ -98,7 +98,7 @@ func (s *Service) leaveSchemaIDs(ctx context.Context, settings *mirrorspec.Setti
 }
 
 // finalSubjects selects the subjects that stop following the source with the running promotion.
-func (s *Service) finalSubjects(m *catalog.Mirror) func(subject string) bool {
+func (s *Service) finalSubjects(m *mirrors.Mirror) func(subject string) bool {
 	topics := promoting(m)
 	rest, _ := unpromoted(m, nil)
 	if moved := s.movedSubjects(s.catalog.Load(), topics); moved != nil && len(rest) > len(topics) {

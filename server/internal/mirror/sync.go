@@ -16,12 +16,12 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 const (
@@ -54,7 +54,7 @@ type syncState struct {
 	revision int64               // whose topics and groups were last synchronized
 }
 
-func newSyncState(m *catalog.Mirror) *syncState {
+func newSyncState(m *mirrors.Mirror) *syncState {
 	return &syncState{groups: m.Settings.Groups, clamped: m.LastSync.Clamped, warnings: m.LastSync.Warnings, kinds: map[string]mirrorspec.SyncStatus{
 		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
 		mirrorspec.SyncACLs:     {SyncedAt: m.LastSync.ACLs},
@@ -76,7 +76,7 @@ type syncReport struct {
 }
 
 // report omits the time of the last copy of the groups if m selects groups that it did not include.
-func (s *syncState) report(m *catalog.Mirror) syncReport {
+func (s *syncState) report(m *mirrors.Mirror) syncReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kinds := maps.Clone(s.kinds)
@@ -105,7 +105,7 @@ func (s *Service) reportSync(mirror uuid.UUID) *syncReport {
 }
 
 // of lists the kinds that a mirror synchronizes.
-func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
+func (r *syncReport) of(m *mirrors.Mirror) (list []mirrorspec.SyncStatus) {
 	for _, kind := range kindsOf(&m.Settings) {
 		status := r.Kinds[kind]
 		status.Kind = kind
@@ -114,14 +114,14 @@ func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
 	return list
 }
 
-func (r *syncReport) last() catalog.LastSync {
+func (r *syncReport) last() mirrors.LastSync {
 	warnings := map[string][]string{}
 	for kind, list := range r.Warnings {
 		if len(list) > 0 {
 			warnings[kind] = fitted(list, storedSyncBytes)
 		}
 	}
-	return catalog.LastSync{
+	return mirrors.LastSync{
 		Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, ACLs: r.Kinds[mirrorspec.SyncACLs].SyncedAt,
 		Metadata: r.Kinds[mirrorspec.SyncMetadata].SyncedAt, State: r.Kinds[mirrorspec.SyncState].SyncedAt,
 		Clamped: r.Clamped, Warnings: warnings,
@@ -173,7 +173,7 @@ type synced struct {
 }
 
 // startSyncs repeats each kind of synchronization on its own, so that a slow one delays no other.
-func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()) {
+func (r *runner) startSyncs(ctx context.Context, m *mirrors.Mirror) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	topicsKnown := make(chan struct{})
@@ -259,7 +259,7 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	return err
 }
 
-func (r *runner) storeLastSync(m *catalog.Mirror) error {
+func (r *runner) storeLastSync(m *mirrors.Mirror) error {
 	m.LastSync = new(r.state.report(m)).last()
 	return nil
 }
@@ -275,12 +275,12 @@ func (r *runner) awaitedKind() string {
 	return mirrorspec.SyncTopics
 }
 
-func (s *Service) follows(t catalog.Topic) bool {
+func (s *Service) follows(t mirrors.Topic) bool {
 	return t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && s.localTopic(t) != nil
 }
 
 // followed lists the topics whose group offsets and ACLs follow the source.
-func (r *runner) followed(m *catalog.Mirror) (topics []string) {
+func (r *runner) followed(m *mirrors.Mirror) (topics []string) {
 	for name, t := range m.Topics {
 		if r.follows(t) && m.Standby.Halted == "" {
 			topics = append(topics, name)
@@ -359,7 +359,7 @@ func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offse
 }
 
 // logsOf is localLogs on any node.
-func (s *Service) logsOf(ctx context.Context, client *source.Client, m *catalog.Mirror, topics []string,
+func (s *Service) logsOf(ctx context.Context, client *source.Client, m *mirrors.Mirror, topics []string,
 ) (logs map[offsetsync.Partition]offsetsync.Log, omitted error) {
 	there, err := client.Describe(ctx, topics) // after the offsets were read, so they are those of these topics
 	if err != nil {
@@ -373,7 +373,7 @@ func (s *Service) logsOf(ctx context.Context, client *source.Client, m *catalog.
 		}
 		for t, number := m.Topics[name], int32(0); number < t.Partitions && (!t.Promoted || s.switchedLately(m)); number++ {
 			state := m.Partitions[source.Partition{Topic: name, Number: number}]
-			if _, begun := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
+			if _, begun := s.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
 				list = append(list, server.PartitionOffsets{Topic: name, Partition: number})
 			} else {
 				omitted = fmt.Errorf("%s/%d is not being copied yet", name, number)
@@ -398,7 +398,7 @@ func (s *Service) logsOf(ctx context.Context, client *source.Client, m *catalog.
 }
 
 // checkSourceID keeps a cluster that has replaced the source, such as an empty one, from changing what was copied.
-func (r *runner) checkSourceID(ctx context.Context, m *catalog.Mirror) error {
+func (r *runner) checkSourceID(ctx context.Context, m *mirrors.Mirror) error {
 	there, err := r.client.Describe(ctx, []string{})
 	if err != nil {
 		return err
@@ -416,7 +416,7 @@ func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
 	} else if err := r.checkSourceID(ctx, m); err != nil {
 		return synced{}, err
 	}
-	err = r.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	err = r.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		c.Importing = true
 		_, err := r.own(c)
 		return err
@@ -458,7 +458,7 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 	req.Source = r.client.Client
 	result, err := r.acls.Sync(ctx, req)
 	if err == nil && slices.ContainsFunc(topics, func(name string) bool { return !m.Topics[name].HasACLs }) {
-		err = r.update(ctx, func(latest *catalog.Mirror) error {
+		err = r.update(ctx, func(latest *mirrors.Mirror) error {
 			for _, name := range topics {
 				if t := latest.Topics[name]; t.Link == m.Topics[name].Link {
 					t.HasACLs = true

@@ -15,9 +15,9 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -34,7 +34,7 @@ var errUnconfirmed = errors.New("a broker reports it as deleted, replaced or sma
 // topicSync is one pass over the topics of a mirror.
 type topicSync struct {
 	*runner
-	m       *catalog.Mirror
+	m       *mirrors.Mirror
 	source  source.Metadata
 	configs map[string]map[string]source.Config
 	failed  map[string]error // the topics without configs
@@ -49,7 +49,7 @@ func (r *runner) syncTopics(ctx context.Context, only []string) (synced, error) 
 	}
 	var failures []string
 	for round := range slices.Chunk(names, topicsPerRound) {
-		results, errs := make([]catalog.Topic, len(round)), make([]error, len(round))
+		results, errs := make([]mirrors.Topic, len(round)), make([]error, len(round))
 		var g errgroup.Group
 		g.SetLimit(parallelTopics)
 		for i, name := range round {
@@ -170,17 +170,17 @@ func (x *topicSync) deniedTopics(ctx context.Context) ([]string, error) {
 }
 
 // syncTopic returns the new entry of a topic, which is zero if the mirror no longer has it.
-func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, error) {
+func (x *topicSync) syncTopic(ctx context.Context, name string) (mirrors.Topic, error) {
 	t := x.m.Topics[name]
 	local, _ := x.replicas.Cache().Topic(name)
 	if t.Promoted {
 		return t, nil
 	} else if t.Linked() && (local == nil || uuid.UUID(local.Topic.ID) != t.LocalID) { // deleting it here starts a new copy
-		t = catalog.Topic{}
+		t = mirrors.Topic{}
 	}
 	owned := local != nil && local.Values.Mirror == x.name
 	if !t.Linked() {
-		t = catalog.Topic{Source: source.Identity{ClusterID: x.m.SourceClusterID, TopicID: x.source.Topics[name].ID}, Promotion: t.Promotion}
+		t = mirrors.Topic{Source: mirrorspec.Identity{ClusterID: x.m.SourceClusterID, TopicID: x.source.Topics[name].ID}, Promotion: t.Promotion}
 		if owned { // the previous controller has failed before it stored the link, or a resume has asked for a new one
 			t.Since = x.m.Topics[name].Since
 			x.link(&t, local, local.Topic.Partitions)
@@ -189,12 +189,12 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 	there, err := x.source.Find(name, t.Source)
 	switch deleted := errors.Is(err, kerr.UnknownTopicOrPartition); {
 	case !t.Linked() && (deleted || errors.Is(err, source.ErrReplaced) || there.Internal || !x.m.Settings.MatchesTopic(name)):
-		return catalog.Topic{}, nil
+		return mirrors.Topic{}, nil
 	case deleted:
-		t.Stop = catalog.Stop{Reason: mirrorspec.SourceDeleted, Detail: "the source no longer has the topic; delete the local copy, or promote it by force"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.SourceDeleted, Detail: "the source no longer has the topic; delete the local copy, or promote it by force"}
 		return t, nil
 	case errors.Is(err, source.ErrReplaced):
-		t.Stop = catalog.Stop{Reason: mirrorspec.SourceReplaced, Detail: err.Error() + "; promote the local copy by force, or delete it to copy the new topic"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.SourceReplaced, Detail: err.Error() + "; promote the local copy by force, or delete it to copy the new topic"}
 		return t, nil
 	case err == nil && x.configs[name] == nil:
 		err = fmt.Errorf("read the configs of %q at the source, which needs DescribeConfigs: %w", name, cmp.Or[error](x.failed[name], kerr.UnknownTopicOrPartition))
@@ -216,7 +216,7 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 		plan.traits.Compacted, plan.traits.DeleteRetention = true, t.DeleteRetention
 	}
 	t.Source.TopicID = cmp.Or(there.ID, t.Source.TopicID)
-	t.Stop, t.Traits, t.SkippedConfigs, t.Partitions = catalog.Stop{}, plan.traits, plan.skipped, max(t.Partitions, int32(len(there.Leaders)))
+	t.Stop, t.Traits, t.SkippedConfigs, t.Partitions = mirrors.Stop{}, plan.traits, plan.skipped, max(t.Partitions, int32(len(there.Leaders)))
 	switch {
 	case t.Linked():
 		return x.maintain(ctx, t, local, len(there.Leaders), &plan)
@@ -226,11 +226,11 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 	return x.adopt(t, local), nil
 }
 
-func createFailed(err error) catalog.Stop {
-	return catalog.Stop{Reason: mirrorspec.CreateFailed, Detail: fmt.Sprintf("%.*v", maxText, err)}
+func createFailed(err error) mirrors.Stop {
+	return mirrors.Stop{Reason: mirrorspec.CreateFailed, Detail: fmt.Sprintf("%.*v", maxText, err)}
 }
 
-func (x *topicSync) link(t *catalog.Topic, local *hosted.TopicEntry, adopted int32) {
+func (x *topicSync) link(t *mirrors.Topic, local *hosted.TopicEntry, adopted int32) {
 	t.Link, t.LocalID, t.Adopted = uuid.New(), uuid.UUID(local.Topic.ID), adopted
 	if t.Since.IsZero() { // otherwise the groups that have moved keep their commits
 		t.Since = x.now()
@@ -239,7 +239,7 @@ func (x *topicSync) link(t *catalog.Topic, local *hosted.TopicEntry, adopted int
 	t.Initial = max(t.Partitions, int32(len(x.source.Topics[local.Topic.Name].Leaders)))
 }
 
-func (x *topicSync) create(ctx context.Context, name string, t catalog.Topic, plan *plannedConfigs) (catalog.Topic, error) {
+func (x *topicSync) create(ctx context.Context, name string, t mirrors.Topic, plan *plannedConfigs) (mirrors.Topic, error) {
 	plan.values[topicconfig.Mirror] = x.name
 	created, err := x.topics.CreateTopic(ctx, server.TopicSpec{
 		Name: name, Partitions: t.Partitions, ReplicationFactor: x.m.Settings.ReplicationFactor, Configs: plan.values,
@@ -253,19 +253,19 @@ func (x *topicSync) create(ctx context.Context, name string, t catalog.Topic, pl
 }
 
 // adopt links an existing topic, if the settings allow that. Its leaders then verify it.
-func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Topic {
+func (x *topicSync) adopt(t mirrors.Topic, local *hosted.TopicEntry) mirrors.Topic {
 	name := local.Topic.Name
 	switch was := x.m.Topics[name].Stop; {
 	case local.Topic.Internal:
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "an internal topic of this cluster has this name; exclude it"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.TopicExists, Detail: "an internal topic of this cluster has this name; exclude it"}
 	case local.Values.Mirror != "":
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "mirror " + local.Values.Mirror + " already copies a topic of this name"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.TopicExists, Detail: "mirror " + local.Values.Mirror + " already copies a topic of this name"}
 	case !x.m.Settings.Adopt || x.meta.RestoreState(local.Topic.ID).Incomplete():
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or set adopt if it has the source's records"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or set adopt if it has the source's records"}
 	case x.configs[name][topicconfig.Mirror].Value != "": // it may copy this topic, and then neither would accept writes
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "the source's topic is itself a read-only mirror; promote it there, then resume this topic by name"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.TopicExists, Detail: "the source's topic is itself a read-only mirror; promote it there, then resume this topic by name"}
 	case was.Reason == mirrorspec.TopicExists: // a topic that clients use must not become read-only unexpectedly
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or resume it by name to adopt it"}
+		t.Stop = mirrors.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or resume it by name to adopt it"}
 	case local.Topic.Partitions > t.Partitions:
 		t.Stop = tooManyPartitions(local, int(t.Partitions))
 	default:
@@ -274,12 +274,12 @@ func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Top
 	return t
 }
 
-func tooManyPartitions(local *hosted.TopicEntry, there int) catalog.Stop {
-	return catalog.Diverged("the local topic has %d partitions, and the source %d", local.Topic.Partitions, there)
+func tooManyPartitions(local *hosted.TopicEntry, there int) mirrors.Stop {
+	return mirrors.Diverged("the local topic has %d partitions, and the source %d", local.Topic.Partitions, there)
 }
 
 // lock makes an adopted topic read-only. Its link is stored first, so that a crash cannot leave it locked without one.
-func (x *topicSync) lock(ctx context.Context, name string, t catalog.Topic) error {
+func (x *topicSync) lock(ctx context.Context, name string, t mirrors.Topic) error {
 	if local := x.localTopic(t); local == nil || t.Promoted || local.Values.Mirror != "" {
 		return nil
 	}
@@ -290,13 +290,13 @@ func (x *topicSync) lock(ctx context.Context, name string, t catalog.Topic) erro
 	return err
 }
 
-func (x *topicSync) maintain(ctx context.Context, t catalog.Topic, local *hosted.TopicEntry, partitions int, plan *plannedConfigs) (catalog.Topic, error) {
+func (x *topicSync) maintain(ctx context.Context, t mirrors.Topic, local *hosted.TopicEntry, partitions int, plan *plannedConfigs) (mirrors.Topic, error) {
 	if int(local.Topic.Partitions) > partitions {
 		t.Stop = tooManyPartitions(local, partitions)
 		return t, nil
 	}
 	for number := range t.Adopted { // the source's retention must not delete the records of an unrelated topic
-		if _, verified := x.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); !verified {
+		if _, verified := x.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: number}); !verified {
 			return t, nil
 		}
 	}
@@ -313,8 +313,8 @@ func (x *topicSync) maintain(ctx context.Context, t catalog.Topic, local *hosted
 }
 
 // store writes the entries that have changed.
-func (x *topicSync) store(ctx context.Context, names []string, topics []catalog.Topic) error {
-	changed := map[string]catalog.Topic{}
+func (x *topicSync) store(ctx context.Context, names []string, topics []mirrors.Topic) error {
+	changed := map[string]mirrors.Topic{}
 	for i, name := range names {
 		if was, is := x.m.Topics[name], topics[i]; !reflect.DeepEqual(was, is) {
 			if changed[name] = is; is.Stop.Reason != was.Stop.Reason && is.Stop.Reason != "" {
@@ -325,7 +325,7 @@ func (x *topicSync) store(ctx context.Context, names []string, topics []catalog.
 	if len(changed) == 0 {
 		return nil
 	}
-	return x.update(ctx, func(m *catalog.Mirror) error {
+	return x.update(ctx, func(m *mirrors.Mirror) error {
 		for name, t := range changed {
 			if m.Topics[name].Promoted {
 				continue
@@ -350,21 +350,21 @@ func (x *topicSync) watchPromoted(ctx context.Context, only []string) error {
 		}
 	}
 	maps.DeleteFunc(leaders, func(_ source.Partition, l source.Leader) bool { return l.Broker < 0 })
-	written := map[string]catalog.Stop{}
+	written := map[string]mirrors.Stop{}
 	for p, there := range x.client.Offsets(ctx, leaders) {
 		copied := int64(0) // of a partition that was added later
 		if at := x.m.Partitions[p].Promoted; at != nil {
 			copied = max(at.LocalEnd, 0)
 		}
 		if there.Err == nil && there.End > copied && x.m.Topics[p.Topic].Stop.Reason == "" {
-			written[p.Topic] = catalog.Stop{Reason: mirrorspec.SourceWritten, Detail: fmt.Sprintf("the source has records that were not copied, "+
+			written[p.Topic] = mirrors.Stop{Reason: mirrorspec.SourceWritten, Detail: fmt.Sprintf("the source has records that were not copied, "+
 				"such as those of partition %d from offset %d on; check that no producer still writes there", p.Number, copied)}
 		}
 	}
 	if len(written) == 0 {
 		return nil
 	}
-	return x.update(ctx, func(m *catalog.Mirror) error {
+	return x.update(ctx, func(m *mirrors.Mirror) error {
 		for name, stop := range written {
 			x.o.Logger.Warn("the source of a promoted topic has records that were not copied", "mirror", x.name, "topic", name)
 			t := m.Topics[name]

@@ -14,10 +14,10 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 const (
@@ -63,7 +63,7 @@ func (s *Service) Verify(ctx context.Context, name string, patterns []string, em
 	return cmp.Or(g.Wait(), canceled)
 }
 
-func (s *Service) checkReachable(ctx context.Context, m *catalog.Mirror) error {
+func (s *Service) checkReachable(ctx context.Context, m *mirrors.Mirror) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	client, err := source.Connect(&m.Settings, s.dialer.Dial)
@@ -89,7 +89,7 @@ func (r *verifyRequest) failed(detail string) mirrorspec.Verification {
 	return mirrorspec.Verification{Topic: r.Topic, Partition: r.Partition, Result: mirrorspec.Failed, Detail: detail}
 }
 
-func (s *Service) verifyOnLeader(ctx context.Context, version uint64, m *catalog.Mirror, req verifyRequest) mirrorspec.Verification {
+func (s *Service) verifyOnLeader(ctx context.Context, version uint64, m *mirrors.Mirror, req verifyRequest) mirrorspec.Verification {
 	t := m.Topics[req.Topic]
 	for progressed := time.Now(); ; {
 		e := s.localTopic(t)
@@ -193,7 +193,7 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 		return v, err
 	}
 	here := replica.Offsets()
-	progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: req.Partition})
+	progress, _ := s.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: req.Partition})
 	target := verify.Target{
 		Partition: name, Source: t.Source, Log: replica, MinEpoch: progress.Leader, Range: mirrorspec.Range{To: here.LastStable},
 		Compacted: t.Compacted || e.Limits.Compacted || e.Limits.WasCompacted,
@@ -225,14 +225,14 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 
 // recordVerification stops a partition that differs, so that no planned promotion can include it.
 func (s *Service) recordVerification(ctx context.Context, mirror string, link uuid.UUID, name source.Partition, v *mirrorspec.Verification) error {
-	return s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	return s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
 		m := c.Edit(mirror)
 		if m == nil || m.Topics[name.Topic].Link != link || m.Topics[name.Topic].Promoted {
 			return nil
 		}
 		state := m.Partitions[name]
 		if v.Result == mirrorspec.Different {
-			state.Stop, state.Recheck, state.SkipGap = catalog.Diverged("%s", v.Detail), false, false
+			state.Stop, state.Recheck, state.SkipGap = mirrors.Diverged("%s", v.Detail), false, false
 			s.o.Logger.Error("a mirror has stopped a partition", "mirror", mirror, "topic", name.Topic, "partition", name.Number,
 				"reason", state.Stop.Reason, "detail", state.Stop.Detail)
 		} else if state.UnverifiedTo <= v.To {
@@ -245,7 +245,7 @@ func (s *Service) recordVerification(ctx context.Context, mirror string, link uu
 
 type verifyFunc = func(context.Context, verify.Target) mirrorspec.Verification
 
-func (s *Service) requestedVerifier(m *catalog.Mirror) (verifyFunc, error) {
+func (s *Service) requestedVerifier(m *mirrors.Mirror) (verifyFunc, error) {
 	s.local.mu.Lock()
 	defer s.local.mu.Unlock()
 	l := s.local.mirrors[m.ID]

@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 // manualRun identifies the run that a user's request starts.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )

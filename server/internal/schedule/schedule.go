@@ -8,8 +8,8 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 // Schedule is what most functions of this package work on.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 const (

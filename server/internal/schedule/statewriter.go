@@ -8,7 +8,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 const (

@@ -1,4 +1,4 @@
-// Command skipcheck fails if CI never ran a test:
+// Command skipcheck fails if CI never ran a test.
 //
 //	skipcheck ALLOWED < events
 //

@@ -13,8 +13,8 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/schedule"
-	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 	"github.com/chroniklog/chronik/server/queue"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 )

@@ -5,24 +5,23 @@
 // Package forward writes both into a binary message, and package transactions into JSON.
 package wireerr
 
-import (
-	"errors"
+import "errors"
 
-	"github.com/chroniklog/chronik/server/partition"
-)
+// ErrOutcomeUnknown means that a request may have been applied. Package partition exports it.
+var ErrOutcomeUnknown = errors.New("outcome unknown")
 
 // Table maps codes to sentinel errors. Code 0 means "not in the table". A code is never
 // reused, because nodes of different releases run in one cluster.
 type Table map[uint8]error
 
 // Code returns the lowest code whose sentinel err matches, or 0. If the table has
-// partition.ErrOutcomeUnknown, that takes precedence: its cause alone would claim that
+// ErrOutcomeUnknown, that takes precedence: its cause alone would claim that
 // nothing was applied.
 func (t Table) Code(err error) (lowest uint8) {
 	for code, sentinel := range t {
 		switch {
 		case !errors.Is(err, sentinel):
-		case sentinel == partition.ErrOutcomeUnknown:
+		case sentinel == ErrOutcomeUnknown:
 			return code
 		case lowest == 0 || code < lowest:
 			lowest = code
@@ -31,12 +30,12 @@ func (t Table) Code(err error) (lowest uint8) {
 	return lowest
 }
 
-// Narrow returns an error with err's text that matches only partition.ErrOutcomeUnknown
+// Narrow returns an error with err's text that matches only ErrOutcomeUnknown
 // or one sentinel of t, or err itself if it matches neither. Call it before err is encoded
 // with a larger table, where one of its causes might have a lower code.
 func (t Table) Narrow(err error) error {
-	if errors.Is(err, partition.ErrOutcomeUnknown) {
-		return New(err.Error(), partition.ErrOutcomeUnknown)
+	if errors.Is(err, ErrOutcomeUnknown) {
+		return New(err.Error(), ErrOutcomeUnknown)
 	}
 	if code := t.Code(err); code != 0 {
 		return New(err.Error(), t[code])

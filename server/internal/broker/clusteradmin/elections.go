@@ -9,9 +9,9 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/broker/confirm"
-	"github.com/chroniklog/chronik/server/internal/broker/election"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/election"
 )
 
 // ElectPreferred moves the leadership of each partition to its first replica, if that is

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // acl parses "allow|deny PRINCIPAL OPERATION TYPE:NAME [HOST]". A name that ends with * is a prefix.

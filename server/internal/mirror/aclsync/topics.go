@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // maxNames is the number of topics up to which a narrowed ACL names each one. More are covered by prefixes.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -36,19 +37,13 @@ type Input struct {
 	Producers bool
 }
 
-// Epoch says that the offsets from Start on are from a leader epoch of the source. -1 is unknown.
-type Epoch struct {
-	Epoch int32 `json:"epoch"`
-	Start int64 `json:"start"`
-}
-
 // Output covers the offsets from Input.From to Next-1.
 type Output struct {
 	Batches  [][]byte
 	Next     int64
-	Epochs   []Epoch // that begin in this range
-	Producer int64   // the highest producer id, or -1
-	Gaps     bool    // the source lacks offsets in this range
+	Epochs   []mirrorspec.Epoch // that begin in this range
+	Producer int64              // the highest producer id, or -1
+	Gaps     bool               // the source lacks offsets in this range
 }
 
 type converter struct {
@@ -134,7 +129,7 @@ func (c *converter) batch(batch []byte) error {
 	}
 	if h.LeaderEpoch != c.in.Epoch {
 		c.in.Epoch = h.LeaderEpoch
-		c.out.Epochs = append(c.out.Epochs, Epoch{Epoch: h.LeaderEpoch, Start: c.out.Next})
+		c.out.Epochs = append(c.out.Epochs, mirrorspec.Epoch{Epoch: h.LeaderEpoch, Start: c.out.Next})
 	}
 	c.out.Gaps = c.out.Gaps || h.BaseOffset > c.out.Next || h.Count <= h.LastOffsetDelta || h.Control() && h.ProducerID < 0
 	c.out.Next, c.out.Producer = h.NextOffset(), max(c.out.Producer, h.ProducerID)

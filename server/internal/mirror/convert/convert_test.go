@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -135,7 +136,7 @@ func TestCopyHasExactlyTheCommittedRecords(t *testing.T) {
 				}
 			}
 			out, err := Convert(in)
-			if err != nil || out.Next <= from || !slices.Equal(out.Epochs, []Epoch{{7, from}}) {
+			if err != nil || out.Next <= from || !slices.Equal(out.Epochs, []mirrorspec.Epoch{{Epoch: 7, Start: from}}) {
 				t.Fatalf("seed %d, offset %d: %+v, %v", seed, from, out, err)
 			}
 			got, from = append(got, stored(t, from, out)...), out.Next

@@ -19,11 +19,11 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -46,14 +46,14 @@ type Mutation struct {
 type Options struct {
 	Mirror   string
 	Client   *source.Client
-	Catalog  *catalog.Store
+	Catalog  *mirrors.Store
 	Logger   *slog.Logger
 	MaxBatch int
 	Trim     func(ctx context.Context, id plog.ID, before int64) (int64, error)
 	Verify   func(context.Context, verify.Target) mirrorspec.Verification
 	Copied   func(bytes float64)
 	// TraitsOf derives a topic's traits from its configs at the source.
-	TraitsOf func(topic string, configs map[string]source.Config) catalog.Traits
+	TraitsOf func(topic string, configs map[string]source.Config) mirrors.Traits
 	// ValuesOf derives a topic's effective configs on both sides from those at the source.
 	ValuesOf func(topic string, configs map[string]source.Config) (there, here topicconfig.Values)
 	// Throttle is shared with the mirror's verifications. Assign sets its rate.
@@ -210,7 +210,7 @@ func (c *Copier) findLeaders(parts []*part) map[int32][]*part {
 	return byBroker
 }
 
-func (c *Copier) saveProgress(progress map[catalog.ProgressKey]catalog.Progress) error {
+func (c *Copier) saveProgress(progress map[mirrors.ProgressKey]mirrors.Progress) error {
 	if len(progress) == 0 {
 		return nil
 	}
@@ -220,13 +220,13 @@ func (c *Copier) saveProgress(progress map[catalog.ProgressKey]catalog.Progress)
 }
 
 // changeStates changes the stored state of partitions, except of those that the mirror no longer copies.
-func (c *Copier) changeStates(changes map[*part]func(*catalog.Partition)) error {
+func (c *Copier) changeStates(changes map[*part]func(*mirrors.Partition)) error {
 	if len(changes) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, metadataTimeout)
 	defer cancel()
-	return c.o.Catalog.Update(ctx, func(all *catalog.Catalog) error {
+	return c.o.Catalog.Update(ctx, func(all *mirrors.Catalog) error {
 		m := all.Edit(c.o.Mirror)
 		for p, change := range changes {
 			if m != nil && m.Topics[p.Topic].Link == p.Link && !m.Topics[p.Topic].Promoted && !p.ended() {
@@ -240,10 +240,10 @@ func (c *Copier) changeStates(changes map[*part]func(*catalog.Partition)) error 
 }
 
 // stop stores why partitions cannot continue. The owner of the Copier then unassigns them.
-func (c *Copier) stop(stops map[*part]catalog.Stop) {
-	changes := map[*part]func(*catalog.Partition){}
+func (c *Copier) stop(stops map[*part]mirrors.Stop) {
+	changes := map[*part]func(*mirrors.Partition){}
 	for p, stop := range stops {
-		changes[p] = func(state *catalog.Partition) { state.Stop, state.Recheck, state.SkipGap = stop, false, false }
+		changes[p] = func(state *mirrors.Partition) { state.Stop, state.Recheck, state.SkipGap = stop, false, false }
 	}
 	err := c.changeStates(changes)
 	for p, stop := range stops {
@@ -254,7 +254,7 @@ func (c *Copier) stop(stops map[*part]catalog.Stop) {
 	}
 }
 
-type stopError catalog.Stop
+type stopError mirrors.Stop
 
 func (e stopError) Error() string { return e.Detail }
 

@@ -11,8 +11,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 )
@@ -21,8 +22,8 @@ import (
 type Assignment struct {
 	source.Partition
 	Link   uuid.UUID
-	Source source.Identity
-	catalog.Traits
+	Source mirrorspec.Identity
+	mirrors.Traits
 	WasCompacted bool          // locally
 	Added        bool          // to the source's topic after the copy began, so that its records count from offset 0
 	Retention    time.Duration // locally; negative for none
@@ -50,20 +51,20 @@ type part struct {
 	verifiedIn *int32    // the source's leader epoch in which the log was last found equal
 
 	// current are the source's traits as of the last preparation. The catalog's may be older, as after a pause.
-	current         catalog.Traits
-	progress        catalog.Progress
+	current         mirrors.Traits
+	progress        mirrors.Progress
 	savedCaughtUpAt time.Time
 	next            int64 // the end of the local log
 	epoch           int32 // the source's leader epoch there
 }
 
-func (p *part) key() catalog.ProgressKey {
-	return catalog.ProgressKey{Link: p.Link, Partition: p.Number}
+func (p *part) key() mirrors.ProgressKey {
+	return mirrors.ProgressKey{Link: p.Link, Partition: p.Number}
 }
 
 // mayMissTombstone reports whether the source can have removed a tombstone since the log last had all of its records.
 func (p *part) mayMissTombstone(now time.Time) bool {
-	expired := func(t catalog.Traits) bool { return t.Compacted && now.Sub(p.progress.CaughtUpAt) > t.DeleteRetention }
+	expired := func(t mirrors.Traits) bool { return t.Compacted && now.Sub(p.progress.CaughtUpAt) > t.DeleteRetention }
 	return p.next > p.progress.Start && (expired(p.Traits) || expired(p.current))
 }
 
@@ -127,7 +128,7 @@ type Stats struct {
 }
 
 // NewStats returns the Stats of a partition whose source has not responded to this leader yet.
-func NewStats(stored catalog.SourceEnd, localEnd int64) *Stats {
+func NewStats(stored mirrors.SourceEnd, localEnd int64) *Stats {
 	s := &Stats{sourceEnd: stored.Offset, seenAt: stored.SeenAt, since: time.Now()}
 	if stored.Offset > localEnd {
 		s.since = stored.BehindSince

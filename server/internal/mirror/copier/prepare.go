@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/convert"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // staleTimeout is how long a source leader with an outdated epoch counts as deposed, and not as replaced.
@@ -23,21 +22,21 @@ var errUncommitted = errors.New("waiting for the local replicas")
 // preparation decides, for the partitions of one broker, whether their logs can continue.
 type preparation struct {
 	*Copier
-	states   map[source.Partition]catalog.Partition
-	topics   map[string]catalog.Topic
+	states   map[source.Partition]mirrors.Partition
+	topics   map[string]mirrors.Topic
 	deleted  map[*part]*deletion
 	ready    []*part
-	stops    map[*part]catalog.Stop
-	changes  map[*part]func(*catalog.Partition)
-	progress map[catalog.ProgressKey]catalog.Progress
+	stops    map[*part]mirrors.Stop
+	changes  map[*part]func(*mirrors.Partition)
+	progress map[mirrors.ProgressKey]mirrors.Progress
 	holeTo   map[*part]int64
 }
 
 // prepare returns the partitions that can be fetched. It stops, verifies or releases the others.
 func (c *Copier) prepare(broker int32, parts []*part) []*part {
 	x := preparation{
-		Copier: c, stops: map[*part]catalog.Stop{}, changes: map[*part]func(*catalog.Partition){},
-		progress: map[catalog.ProgressKey]catalog.Progress{}, holeTo: map[*part]int64{},
+		Copier: c, stops: map[*part]mirrors.Stop{}, changes: map[*part]func(*mirrors.Partition){},
+		progress: map[mirrors.ProgressKey]mirrors.Progress{}, holeTo: map[*part]int64{},
 	}
 	if m := c.o.Catalog.Load().Mirrors[c.o.Mirror]; m != nil {
 		x.states, x.topics = m.Partitions, m.Topics
@@ -69,7 +68,7 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 			err = x.decide(p, now, there, epochEnd)
 		}
 		if stop, ok := errors.AsType[stopError](err); ok {
-			x.stops[p] = catalog.Stop(stop)
+			x.stops[p] = mirrors.Stop(stop)
 		} else if err != nil {
 			c.release(p, err)
 		}
@@ -108,7 +107,7 @@ func (x *preparation) refreshTraits(parts []*part) {
 		}
 	}
 	configs, _ := x.o.Client.Configs(x.ctx, slices.Collect(maps.Keys(topics)))
-	traits := map[string]catalog.Traits{}
+	traits := map[string]mirrors.Traits{}
 	for topic, values := range configs {
 		traits[topic] = x.o.TraitsOf(topic, values)
 	}
@@ -118,7 +117,7 @@ func (x *preparation) refreshTraits(parts []*part) {
 }
 
 func diverged(format string, args ...any) error {
-	return stopError(catalog.Diverged(format, args...))
+	return stopError(mirrors.Diverged(format, args...))
 }
 
 // decide returns nil if the partition is ready or is being verified.
@@ -144,17 +143,17 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 	case there.End < p.next:
 		return diverged("the source ends at offset %d, and the local log at %d", there.End, p.next)
 	case unknown && p.next == 0 && p.Added:
-		x.setProgress(p, catalog.Progress{CaughtUpAt: now}, convert.Epoch{Epoch: -1})
+		x.setProgress(p, mirrors.Progress{CaughtUpAt: now}, mirrorspec.Epoch{Epoch: -1})
 	case unknown && p.next == 0:
-		x.setProgress(p, catalog.Progress{Start: there.Start, End: there.End, CaughtUpAt: now}, convert.Epoch{Epoch: -1})
+		x.setProgress(p, mirrors.Progress{Start: there.Start, End: there.End, CaughtUpAt: now}, mirrorspec.Epoch{Epoch: -1})
 	case verified: // the leader's epoch stands in for that of the last record
 		p.progress.Leader = max(p.leader.Epoch, 0)
 		if unknown {
 			p.progress.End = there.End
 		}
-		x.setProgress(p, p.progress, convert.Epoch{Epoch: p.leader.Epoch, Start: max(p.next-1, 0)})
+		x.setProgress(p, p.progress, mirrorspec.Epoch{Epoch: p.leader.Epoch, Start: max(p.next-1, 0)})
 		if state.Recheck {
-			x.changes[p] = func(state *catalog.Partition) { state.Recheck = false }
+			x.changes[p] = func(state *mirrors.Partition) { state.Recheck = false }
 		}
 	case unknown || state.Recheck || !p.staleSince.IsZero():
 		x.compare(p, 0, someRecords)
@@ -175,7 +174,7 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 }
 
 // suspectFrom returns the offset from which the log may differ from the source's, given where the source ends the log's last epoch.
-func suspectFrom(epochs []convert.Epoch, answer source.EpochEnd, end int64) (from int64, suspect bool) {
+func suspectFrom(epochs []mirrorspec.Epoch, answer source.EpochEnd, end int64) (from int64, suspect bool) {
 	if len(epochs) == 0 { // a failover has lost more epochs than are stored
 		return 0, end > 0
 	}
@@ -190,7 +189,7 @@ func suspectFrom(epochs []convert.Epoch, answer source.EpochEnd, end int64) (fro
 	return from, from < end
 }
 
-func (x *preparation) setProgress(p *part, progress catalog.Progress, e convert.Epoch) {
+func (x *preparation) setProgress(p *part, progress mirrors.Progress, e mirrorspec.Epoch) {
 	progress.AddEpochs(e)
 	if progress.CaughtUpAt.IsZero() { // the comparison has found no missed tombstone
 		progress.CaughtUpAt = time.Now()
@@ -199,7 +198,7 @@ func (x *preparation) setProgress(p *part, progress catalog.Progress, e convert.
 }
 
 // bridge plans the hole up to the source's log start, unless that hides records that would have been kept here and that nobody has agreed to lose.
-func (x *preparation) bridge(p *part, state catalog.Partition, start int64) error {
+func (x *preparation) bridge(p *part, state mirrors.Partition, start int64) error {
 	lost := mirrorspec.Range{From: max(p.next, p.progress.Start), To: start}
 	recorded := len(state.Lost) > 0 && state.Lost[len(state.Lost)-1].From <= lost.From && state.Lost[len(state.Lost)-1].To >= lost.To
 	d := x.deleted[p]
@@ -207,7 +206,7 @@ func (x *preparation) bridge(p *part, state catalog.Partition, start int64) erro
 	switch {
 	case lost.From >= lost.To || recorded || x.o.Mutation.SkipsGaps:
 		if state.SkipGap { // the permission must not apply to a later gap
-			x.changes[p] = func(state *catalog.Partition) { state.SkipGap, state.Recheck = false, false }
+			x.changes[p] = func(state *mirrors.Partition) { state.SkipGap, state.Recheck = false, false }
 		}
 	case !agreed && d.err != nil:
 		return d.err
@@ -216,21 +215,21 @@ func (x *preparation) bridge(p *part, state catalog.Partition, start int64) erro
 			"to continue without them, run chronik mirror resume %s --skip-gap", lost.From, lost.To-1, d.unexpected(), x.o.Mirror)}
 	default:
 		x.o.Logger.Warn("a mirror skips records that its source has deleted", "topic", p.Topic, "partition", p.Number, "from", lost.From, "to", lost.To)
-		x.changes[p] = func(state *catalog.Partition) {
+		x.changes[p] = func(state *mirrors.Partition) {
 			state.SkipGap, state.Recheck = false, false
 			state.Lose(lost)
 		}
 	}
 	if to := max(start, p.progress.Start); to > p.next {
 		x.holeTo[p] = to
-		x.setProgress(p, p.progress, convert.Epoch{Epoch: -1, Start: p.next})
+		x.setProgress(p, p.progress, mirrorspec.Epoch{Epoch: -1, Start: p.next})
 	}
 	return nil
 }
 
 // finish stores what the decisions need, and only then changes the logs.
 func (x *preparation) finish(broker int32) []*part {
-	maps.DeleteFunc(x.changes, func(p *part, _ func(*catalog.Partition)) bool { return x.stops[p].Reason != "" })
+	maps.DeleteFunc(x.changes, func(p *part, _ func(*mirrors.Partition)) bool { return x.stops[p].Reason != "" })
 	failure := x.changeStates(x.changes)
 	if failure == nil {
 		failure = x.saveProgress(x.progress)
@@ -277,11 +276,11 @@ func (c *Copier) compare(p *part, from int64, needs evidence) {
 		case v.Result == mirrorspec.Failed:
 			c.release(p, errors.New(v.Detail))
 		case v.Result == mirrorspec.Different:
-			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("%s", v.Detail)})
+			c.stop(map[*part]mirrors.Stop{p: mirrors.Diverged("%s", v.Detail)})
 		case needs == wholeRange && v.From > from:
-			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has truncated its log at offset %d", from)})
+			c.stop(map[*part]mirrors.Stop{p: mirrors.Diverged("the source has truncated its log at offset %d", from)})
 		case needs == someRecords && v.From >= v.To && p.Replica.Offsets().LogStart < p.next && !p.FollowsTrims():
-			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
+			c.stop(map[*part]mirrors.Stop{p: mirrors.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
 		default:
 			p.verifiedIn, p.staleSince = new(p.leader.Epoch), time.Time{}
 			c.release(p, nil)

@@ -3,15 +3,15 @@ package copier
 import (
 	"testing"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 func TestSuspectFrom(t *testing.T) {
 	const end = 30
-	epochs := []convert.Epoch{{Epoch: -1}, {Epoch: 2, Start: 10}, {Epoch: 5, Start: 20}}
+	epochs := []mirrorspec.Epoch{{Epoch: -1}, {Epoch: 2, Start: 10}, {Epoch: 5, Start: 20}}
 	for name, c := range map[string]struct {
-		epochs []convert.Epoch
+		epochs []mirrorspec.Epoch
 		answer source.EpochEnd
 		want   int64
 	}{
@@ -21,7 +21,7 @@ func TestSuspectFrom(t *testing.T) {
 		"an older epoch goes on for longer":   {epochs, source.EpochEnd{Epoch: 2, End: 40}, 20},
 		"two epochs are lost":                 {epochs, source.EpochEnd{Epoch: 1, End: 15}, 10},
 		"the source knows no epochs":          {epochs, source.EpochEnd{Epoch: -1, End: -1}, 10},
-		"the log ends with a skipped gap":     {append(epochs[:3:3], convert.Epoch{Epoch: -1, Start: 25}), source.EpochEnd{Epoch: -1, End: 40}, end},
+		"the log ends with a skipped gap":     {append(epochs[:3:3], mirrorspec.Epoch{Epoch: -1, Start: 25}), source.EpochEnd{Epoch: -1, End: 40}, end},
 		"a failover has lost all stored ones": {nil, source.EpochEnd{Epoch: -1, End: 40}, 0},
 	} {
 		if from, suspect := suspectFrom(c.epochs, c.answer, end); from != c.want || suspect != (c.want < end) {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/replica"
 )
 
@@ -320,7 +320,7 @@ func (s *session) compareTail(p *part) {
 // store appends the results, after it has stored what the next leader must know about them.
 func (s *session) store(now time.Time, results []result) {
 	failure := s.storeMetadata(now, results)
-	stops := map[*part]catalog.Stop{}
+	stops := map[*part]mirrors.Stop{}
 	for _, r := range results {
 		p, size := r.part, r.Size()
 		if s.active[p.Partition] != p {
@@ -347,7 +347,7 @@ func (s *session) store(now time.Time, results []result) {
 		}
 		if r.bad != nil {
 			s.remove(p)
-			stops[p] = catalog.Stop{Reason: mirrorspec.BadBatch, Detail: fmt.Sprintf("%.300s; repair it or delete it at the source, "+
+			stops[p] = mirrors.Stop{Reason: mirrorspec.BadBatch, Detail: fmt.Sprintf("%.300s; repair it or delete it at the source, "+
 				"then run chronik mirror resume %s", r.bad, s.o.Mirror)}
 		} else {
 			p.backoff, p.fetchErr = 0, nil
@@ -358,8 +358,8 @@ func (s *session) store(now time.Time, results []result) {
 }
 
 func (s *session) storeMetadata(now time.Time, results []result) error {
-	var progress map[catalog.ProgressKey]catalog.Progress
-	var unverified map[*part]func(*catalog.Partition)
+	var progress map[mirrors.ProgressKey]mirrors.Progress
+	var unverified map[*part]func(*mirrors.Partition)
 	for _, r := range results {
 		p := r.part
 		if s.active[p.Partition] != p {
@@ -377,7 +377,7 @@ func (s *session) storeMetadata(now time.Time, results []result) error {
 			progress = set(progress, p.key(), p.progress)
 		}
 		if r.Gaps && p.mayMissTombstone(now) && r.Next > s.unverifiedTo(p) {
-			unverified = set(unverified, p, func(state *catalog.Partition) { state.UnverifiedTo = max(r.end, r.Next) })
+			unverified = set(unverified, p, func(state *mirrors.Partition) { state.UnverifiedTo = max(r.end, r.Next) })
 		}
 	}
 	if err := s.changeStates(unverified); err != nil {
@@ -404,7 +404,7 @@ func set[K comparable, V any](m map[K]V, key K, value V) map[K]V {
 // sweep visits every partition. An incremental response omits those whose high watermark has not changed.
 func (s *session) sweep(now time.Time) {
 	s.swept = now
-	var progress map[catalog.ProgressKey]catalog.Progress
+	var progress map[mirrors.ProgressKey]mirrors.Progress
 	for _, p := range s.active {
 		if p.ended() {
 			s.remove(p)

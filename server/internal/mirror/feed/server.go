@@ -18,9 +18,9 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -37,7 +37,7 @@ type Server struct {
 	Broker   *server.Broker
 	Meta     *metalog.Log
 	Cache    *hosted.Cache
-	Catalog  *catalog.Store
+	Catalog  *mirrors.Store
 	Security *security.Service
 	Logger   *slog.Logger
 	Open     func(*hosted.TopicEntry, *hosted.PartitionEntry) (*replica.Replica, error)

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -91,7 +91,7 @@ func TestPartition(t *testing.T) {
 		}
 		for maxKeys, want := range map[int]string{0: c.plain, 1: c.compacted, 100: c.compacted} {
 			v := verify.Partition(t.Context(), client, verify.Target{
-				Partition: source.Partition{Topic: "t"}, Source: source.Identity{ClusterID: n.Broker.Cluster().ClusterID},
+				Partition: source.Partition{Topic: "t"}, Source: mirrorspec.Identity{ClusterID: n.Broker.Cluster().ClusterID},
 				Log: log{local, c.end}, Range: mirrorspec.Range{To: c.end}, Compacted: maxKeys > 0, MaxKeys: maxKeys,
 			})
 			got := fmt.Sprint(v.Result, " ", v.Records)

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // Metadata describes the source cluster.
@@ -35,12 +37,7 @@ type Topic struct {
 type Leader struct{ Broker, Epoch int32 }
 
 // Partition names a partition of the source.
-type Partition struct {
-	Topic  string
-	Number int32
-}
-
-func (p Partition) String() string { return p.Topic + "/" + strconv.Itoa(int(p.Number)) }
+type Partition = mirrorspec.SourcePartition
 
 // Describe returns the named topics, or all if topics is nil. It never creates one.
 func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error) {
@@ -94,12 +91,6 @@ func (c *Client) describe(ctx context.Context, from kmsg.Requestor, topics []str
 	return m, nil
 }
 
-// Identity is the source topic that a local one copies.
-type Identity struct {
-	ClusterID string    `json:"cluster_id"`
-	TopicID   uuid.UUID `json:"topic_id"`
-}
-
 // ErrReplaced means that the source's cluster or topic has another id.
 var ErrReplaced = errors.New("the source was replaced")
 
@@ -112,7 +103,7 @@ func (m *Metadata) CheckCluster(want string) error {
 }
 
 // Find returns a topic, unless it is missing or is not the expected one.
-func (m *Metadata) Find(name string, want Identity) (Topic, error) {
+func (m *Metadata) Find(name string, want mirrorspec.Identity) (Topic, error) {
 	t, found := m.Topics[name]
 	switch err := m.CheckCluster(want.ClusterID); {
 	case err != nil:

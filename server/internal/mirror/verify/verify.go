@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -31,7 +31,7 @@ type Log interface {
 // Target is a partition to compare.
 type Target struct {
 	source.Partition
-	Source source.Identity
+	Source mirrorspec.Identity
 	Log    Log
 	// Range has the local offsets to compare, all of which must be committed. Those that either side has deleted are left out.
 	Range mirrorspec.Range

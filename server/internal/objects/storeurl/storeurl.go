@@ -1,4 +1,4 @@
-// Package storeurl parses the URL of an object store:
+// Package storeurl parses the URL of an object store. It has two forms:
 //
 //	file:///DIR
 //	s3://BUCKET/PREFIX?region=R&credentials=env|file:PATH|instance[&endpoint=URL][&path_style=BOOL]

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // RedactMirrors removes the passwords and private keys of mirrors, and the definitions that cannot be read.
@@ -20,7 +20,7 @@ func (m *BackupMetadata) RedactMirrors() {
 // checkRestoredMirrors rejects entries that a node could not decode, and so would take for corrupt state.
 func (*Restorer) checkRestoredMirrors(_ context.Context, entries []domain.Entry) error {
 	for _, e := range entries {
-		if !catalog.Readable(e.Space, e.Key, e.Value) {
+		if !mirrors.Readable(e.Space, e.Key, e.Value) {
 			return mirrorspec.Invalidf("the backup's metadata entry %s %.300q is malformed", e.Space, e.Key)
 		}
 	}

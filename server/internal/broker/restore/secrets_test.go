@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -33,7 +33,7 @@ var definitions = map[string]struct {
 		"/settings/push":              "url concurrency timeout decoded content_type owner login gone_at",
 		"/settings/push/login":        loginFields,
 	}},
-	spaces.Mirrors: {reflect.TypeFor[catalog.Definition](), map[string]string{
+	spaces.Mirrors: {reflect.TypeFor[mirrors.Definition](), map[string]string{
 		"": "id revision settings created_at source_cluster_id paused restored promoted promotion last_sync standby wide_acls",
 		"/settings": `source topics exclude_topics groups schemas acls replication_factor configs throttle adopt allow_plaintext
 			source_tls source_mechanism source_user source_ca source_cert schemas_user schemas_ca schemas_cert

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
+	"github.com/chroniklog/chronik/server/internal/spec/timetable"
 )
 
 // The errors of requests about schedules, besides SettingError and QuotaError.

@@ -1,4 +1,4 @@
-package catalog
+package mirrors
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // stateKey is written by every change, so its version orders them.
@@ -78,7 +78,7 @@ func (s *Store) decodeAll(version uint64, entries []meta.Entry) *Catalog {
 			m.Topics[path[1]] = decode[Topic](cache, e)
 		default:
 			number, _ := strconv.ParseInt(path[2], 10, 32)
-			m.Partitions[source.Partition{Topic: path[1], Number: int32(number)}] = decode[Partition](cache, e)
+			m.Partitions[mirrorspec.SourcePartition{Topic: path[1], Number: int32(number)}] = decode[Partition](cache, e)
 		}
 	}
 	s.decoded = cache
@@ -177,7 +177,7 @@ func diff(old, next *Catalog) (changes []meta.EntryChange) {
 		if was == nil {
 			was = &Mirror{}
 		}
-		changes = diffMap(changes, was.Partitions, is.Partitions, func(p source.Partition) string { return name + "/" + p.String() })
+		changes = diffMap(changes, was.Partitions, is.Partitions, func(p mirrorspec.SourcePartition) string { return name + "/" + p.String() })
 		changes = diffMap(changes, was.Topics, is.Topics, func(topic string) string { return name + "/" + topic })
 	}
 	if is := next.standby(); is.Mirror == "" && is != old.standby() {

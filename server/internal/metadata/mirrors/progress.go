@@ -1,4 +1,4 @@
-package catalog
+package mirrors
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
-	"github.com/chroniklog/chronik/server/internal/mirror/convert"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // ProgressKey names a partition of one copy of a topic.
@@ -26,9 +26,9 @@ func (k ProgressKey) String() string { return k.Link.String() + "/" + strconv.It
 // Progress is what the next leader of a partition needs besides the log. Its existence means that the log was empty
 // or was verified. Leaders write it without a condition: an outdated one causes at most a needless comparison.
 type Progress struct {
-	Start  int64           `json:"start"`         // of the source's log, when the copy began
-	End    int64           `json:"end,omitempty"` // likewise; without it, all records count as newer than the copy
-	Epochs []convert.Epoch `json:"epochs"`        // the latest ones; each is stored before its first batch
+	Start  int64              `json:"start"`         // of the source's log, when the copy began
+	End    int64              `json:"end,omitempty"` // likewise; without it, all records count as newer than the copy
+	Epochs []mirrorspec.Epoch `json:"epochs"`        // the latest ones; each is stored before its first batch
 	// Leader is the epoch of the last leader that has sent batches. An older leader's high watermark may be below them.
 	Leader   int32 `json:"leader,omitempty"`
 	Producer int64 `json:"producer,omitempty"`
@@ -52,7 +52,7 @@ const sourceEndSuffix = "/end"
 const maxEpochs = 8
 
 // AddEpochs appends epochs. It drops those from the same offset on, whose batches were never committed.
-func (p *Progress) AddEpochs(epochs ...convert.Epoch) {
+func (p *Progress) AddEpochs(epochs ...mirrorspec.Epoch) {
 	for _, e := range epochs {
 		p.Epochs = append(p.EpochsBelow(e.Start), e)
 	}
@@ -60,8 +60,8 @@ func (p *Progress) AddEpochs(epochs ...convert.Epoch) {
 }
 
 // EpochsBelow returns a copy of the epochs that begin below an offset.
-func (p *Progress) EpochsBelow(end int64) []convert.Epoch {
-	return slices.DeleteFunc(slices.Clone(p.Epochs), func(e convert.Epoch) bool { return e.Start >= end })
+func (p *Progress) EpochsBelow(end int64) []mirrorspec.Epoch {
+	return slices.DeleteFunc(slices.Clone(p.Epochs), func(e mirrorspec.Epoch) bool { return e.Start >= end })
 }
 
 // Progress returns a partition's progress as this node knows it.

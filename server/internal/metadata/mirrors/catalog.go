@@ -1,5 +1,5 @@
-// Package catalog stores mirrors in metadata entries. ../FORMAT.md describes them.
-package catalog
+// Package mirrors stores the catalog of mirrors in metadata entries. ../../mirror/FORMAT.md describes them.
+package mirrors
 
 import (
 	"fmt"
@@ -12,8 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 )
 
 // Catalog is the state of all mirrors. It is immutable, except within Store.Update.
@@ -36,7 +35,7 @@ type Mirror struct {
 	Name string
 	Definition
 	Topics     map[string]Topic
-	Partitions map[source.Partition]Partition // only those with a state
+	Partitions map[mirrorspec.SourcePartition]Partition // only those with a state
 }
 
 // Definition is the entry of a mirror.
@@ -132,13 +131,13 @@ func (p *Promotion) Running() bool { return p.State == mirrorspec.PromotionRunni
 // Topic is a topic that a mirror copies, or cannot copy.
 type Topic struct {
 	// Link identifies one copy, and is zero until that begins. A new link must verify the records that it finds.
-	Link       uuid.UUID       `json:"link,omitzero"`
-	LocalID    uuid.UUID       `json:"local_id,omitzero"`
-	Source     source.Identity `json:"source"`
-	Since      time.Time       `json:"since,omitzero"`
-	Partitions int32           `json:"partitions"`        // at the source
-	Initial    int32           `json:"initial,omitempty"` // the partitions that the source had when the copy began
-	Adopted    int32           `json:"adopted,omitempty"` // the partitions that the local topic had before
+	Link       uuid.UUID           `json:"link,omitzero"`
+	LocalID    uuid.UUID           `json:"local_id,omitzero"`
+	Source     mirrorspec.Identity `json:"source"`
+	Since      time.Time           `json:"since,omitzero"`
+	Partitions int32               `json:"partitions"`        // at the source
+	Initial    int32               `json:"initial,omitempty"` // the partitions that the source had when the copy began
+	Adopted    int32               `json:"adopted,omitempty"` // the partitions that the local topic had before
 	Traits
 	SkippedConfigs []string `json:"skipped_configs,omitempty"`
 	HasACLs        bool     `json:"has_acls,omitempty"` // they have been copied at least once
@@ -228,7 +227,7 @@ func (c *Catalog) Edit(name string) *Mirror {
 
 // NewMirror returns a mirror without topics.
 func NewMirror(name string, d Definition) *Mirror {
-	return &Mirror{Name: name, Definition: d, Topics: map[string]Topic{}, Partitions: map[source.Partition]Partition{}}
+	return &Mirror{Name: name, Definition: d, Topics: map[string]Topic{}, Partitions: map[mirrorspec.SourcePartition]Partition{}}
 }
 
 // Importer returns the name of the mirror that imports schemas, or "".
@@ -244,7 +243,7 @@ func (c *Catalog) Importer() string {
 // Forget removes a topic and its partitions.
 func (m *Mirror) Forget(topic string) {
 	for p := range max(m.Topics[topic].Partitions, m.Topics[topic].Adopted) {
-		delete(m.Partitions, source.Partition{Topic: topic, Number: p})
+		delete(m.Partitions, mirrorspec.SourcePartition{Topic: topic, Number: p})
 	}
 	delete(m.Topics, topic)
 }
