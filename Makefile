@@ -235,7 +235,7 @@ lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs s
 lint-workflows: ## check the GitHub workflows with actionlint
 	actionlint=$$(./deploy/tool actionlint) && "$$actionlint" .github/workflows/*.yml
 
-api-check: ## check that the Go API and openapi.yaml are compatible with the last release
+api-check: ## check that the Go API and openapi.yaml are compatible with the last release, and that the implementation exports no new name
 	cd test/released/apicheck && $(TEST) . && go run .
 
 cross: ## compile every package for macOS and Windows

@@ -16,17 +16,7 @@ import (
 // baseline prints a module's API as Go declarations, one file per package. Unlike
 // apidiff's export data, Go source can be reviewed, and every later toolchain reads it.
 func baseline(m *apidiff.Module) []txtar.File {
-	api := surface{}
-	for _, p := range m.Packages {
-		if isInternal(p) {
-			continue
-		}
-		for _, name := range p.Scope().Names() {
-			if obj := p.Scope().Lookup(name); obj.Exported() {
-				api.add(obj)
-			}
-		}
-	}
+	api := surfaceOf(m.Packages...)
 	var files []txtar.File
 	for _, p := range m.Packages {
 		w := printer{pkg: p, imports: map[string]string{}}
@@ -45,6 +35,18 @@ func baseline(m *apidiff.Module) []txtar.File {
 // surface is the set of declarations that an importer can reach. It includes the
 // unexported and internal types that exported declarations refer to.
 type surface map[types.Object]bool
+
+func surfaceOf(packages ...*types.Package) surface {
+	s := surface{}
+	for _, p := range packages {
+		for _, name := range p.Scope().Names() {
+			if obj := p.Scope().Lookup(name); obj.Exported() && !isInternal(p) {
+				s.add(obj)
+			}
+		}
+	}
+	return s
+}
 
 func (s surface) add(obj types.Object) {
 	if s[obj] {

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// An exception allows reported changes that break no program.
+// An exception allows reported changes that break no program, or new names that cannot be hidden.
 type exception struct {
 	Reason  string
 	Changes []string // exactly as reported: a pattern could hide a later change
@@ -40,7 +40,11 @@ func readExceptions(file string) (allowed []string, err error) {
 func reconcile(changes, allowed []string) error {
 	var errs []error
 	for _, change := range changes {
-		if !slices.Contains(allowed, change) {
+		switch {
+		case slices.Contains(allowed, change):
+		case strings.HasSuffix(change, addedSuffix):
+			errs = append(errs, fmt.Errorf("a release makes this name permanent; hide it, or record the reason in %s: %q", exceptionsFile, change))
+		default:
 			errs = append(errs, fmt.Errorf("incompatible change: %q", change))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// goChanges lists the incompatible changes from a baseline to a checkout.
+// goChanges lists the incompatible changes and the additions from a baseline to a checkout.
 func goChanges(released []txtar.File, c *checkout) ([]string, error) {
 	if len(released) == 0 {
 		return nil, fmt.Errorf("%s has no packages: restore it from version control", goFile)
@@ -28,7 +28,7 @@ func goChanges(released []txtar.File, c *checkout) ([]string, error) {
 		return nil, fmt.Errorf("load %s with moved packages: %w", goFile, err)
 	}
 	undoMoves(before, after)
-	var changes []string
+	changes := c.additions(before, after)
 	for _, old := range before.Packages {
 		messages := []string{"package removed"}
 		if current := findPackage(after, old.Path()); current != nil {

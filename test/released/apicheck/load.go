@@ -23,8 +23,10 @@ import (
 
 // A checkout is a Go module on disk.
 type checkout struct {
-	module  string
-	sources []txtar.File // of its library packages, named by import path and file name
+	module    string
+	sources   []txtar.File // of its library packages, named by import path and file name
+	fset      *token.FileSet
+	generated map[string]bool // by the name of a source
 	// dependencies uses the standard library's importer, which always understands
 	// the export data of the installed toolchain.
 	dependencies types.Importer
@@ -63,7 +65,7 @@ func openCheckout(dir string) (*checkout, error) {
 	if len(packages) == 0 {
 		return nil, fmt.Errorf("%s has no Go packages: pass the module's directory as -root", dir)
 	}
-	c := &checkout{module: packages[0].Module.Path}
+	c := &checkout{module: packages[0].Module.Path, fset: token.NewFileSet(), generated: map[string]bool{}}
 	var imports []string
 	for _, p := range packages {
 		if p.Name == "main" {
@@ -101,12 +103,13 @@ func (c *checkout) owns(path string) bool { return strings.HasPrefix(path+"/", c
 // typeCheck loads the checkout's sources or a baseline. Both get the same dependencies,
 // so an update of Go or of a library is not reported as a change.
 func (c *checkout) typeCheck(sources []txtar.File) (*apidiff.Module, error) {
-	l := loader{checkout: c, fset: token.NewFileSet(), files: map[string][]*ast.File{}, loaded: map[string]*types.Package{}}
+	l := loader{checkout: c, files: map[string][]*ast.File{}, loaded: map[string]*types.Package{}}
 	for _, s := range sources {
-		file, err := parser.ParseFile(l.fset, s.Name, s.Data, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(l.fset, s.Name, s.Data, parser.SkipObjectResolution|parser.ParseComments)
 		if err != nil {
 			return nil, err
 		}
+		c.generated[s.Name] = ast.IsGenerated(file)
 		path := filepath.ToSlash(filepath.Dir(s.Name))
 		l.files[path] = append(l.files[path], file)
 	}
@@ -124,7 +127,6 @@ func (c *checkout) typeCheck(sources []txtar.File) (*apidiff.Module, error) {
 // loader imports the module's packages from source, so they need not be compiled.
 type loader struct {
 	*checkout
-	fset   *token.FileSet
 	files  map[string][]*ast.File
 	loaded map[string]*types.Package
 }

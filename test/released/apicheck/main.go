@@ -1,6 +1,6 @@
 // Command apicheck fails if the exported Go API or openapi.yaml has changed
-// incompatibly since the last release. It uses apidiff and oasdiff, and is a module
-// of its own to keep them out of the product's dependencies.
+// incompatibly since the last release, or if the implementation exports a new name. It uses
+// apidiff and oasdiff, and is a module of its own to keep them out of the product's dependencies.
 //
 //	go -C test/released/apicheck run .          # check
 //	go -C test/released/apicheck run . -record  # renew the baseline at a release

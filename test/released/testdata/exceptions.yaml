@@ -1,5 +1,48 @@
-# Changes that apicheck reports but that break no program. See CONTRIBUTING.md#keeping-compatibility.
-#
-# - reason: Why no program breaks.
-#   changes:
-#     - "the change, exactly as apicheck quotes it"
+# Changes that apicheck reports but that break no program, and new exported names that cannot be hidden.
+# See CONTRIBUTING.md#keeping-compatibility. Write each change exactly as apicheck quotes it.
+
+- reason: The adapters cannot import server/internal, and must know when the cluster has excluded this node.
+  changes:
+    - "api: Deps.Replaced: new exported name"
+    - "server: LedLogs.AfterExcluded: new exported name"
+    - "server: LedLogs.Excluded: new exported name"
+    - "server: LedLogs.LeaderInDoubt: new exported name"
+
+- reason: Package api cannot import server/internal, and borrows producer ids for uploads.
+  changes:
+    - "server/partition: BorrowedEpoch: new exported name"
+    - "server/partition: BorrowedShare: new exported name"
+    - "server: BorrowedProducers: new exported name"
+    - "server: Broker.BorrowProducers: new exported name"
+    - "server: Broker.ProducerRatio: new exported name"
+
+- reason: The broker reads the node's lease from the private state of the heartbeats.
+  changes:
+    - "server/cluster: Cluster.Excluded: new exported name"
+    - "server/cluster: Cluster.KnownFenced: new exported name"
+    - "server/cluster: Cluster.Leased: new exported name"
+    - "server/cluster: Cluster.Reachable: new exported name"
+
+- reason: The broker applies the lease to a replica's private queue of appends, and counts what the replica discards.
+  changes:
+    - "server/replica: Options.Leased: new exported name"
+    - "server/replica: Options.OnDiscarded: new exported name"
+    - "server/replica: Replica.FailAppends: new exported name"
+    - "server/telemetry: Metrics.Discarded: new exported name"
+
+- reason: A handover needs the private state of the metadata image and of the queues, which other packages drive.
+  changes:
+    - "raft/meta: PrepareHandovers: new exported name"
+    - "server/internal/domain: Options.BeforeHandover: new exported name"
+    - "server/queue: Leader.HandOver: new exported name"
+    - "server/queue: Service.AckLeases: new exported name"
+
+- reason: Only the fast path knows whether its client has closed the connection, and package api asks.
+  changes:
+    - "server/http1: HungUp: new exported name"
+
+- reason: The model test disables safeguards through the released Mutation types.
+  changes:
+    - "server/internal/domain: Mutation.AcknowledgesWithoutLease: new exported name"
+    - "server/queue/internal/delivery: Mutation.HandsOverNoLocks: new exported name"
+    - "server/queue/internal/delivery: Mutation.UnstoredLocks: new exported name"
