@@ -159,6 +159,7 @@ func (b *logBroker) add(name string, partitions int32) server.Topic {
 	}
 	for p := range partitions {
 		log := newMemLog()
+		//lint:ignore SA1019 only Open accepts a log in memory
 		rep, err := replica.Open(context.Background(), replica.Options{
 			Topic: name, ID: plog.ID{Partition: p}, Log: log, Node: 1, Now: time.Now, StagedBytes: cmp.Or(b.staged, 16<<20),
 		})

@@ -20,7 +20,9 @@ const (
 	Unknown    = problem.Unknown
 )
 
-// The problem codes of the last release. New codes are declared only in package internal/problem.
+// The problem codes that earlier releases exported. New codes are declared only in package internal/problem.
+//
+// Deprecated: The list is incomplete. Compare a problem's code with the strings in docs/reference/ERRORS.md.
 const (
 	CodeBadRequest           = problem.CodeBadRequest
 	CodeInvalidJSON          = problem.CodeInvalidJSON

@@ -13,6 +13,8 @@ import (
 
 // DescribeRecord adds the headers of a single-record read to a request whose body is the record's value.
 // value is zero unless the body is the result of decoding.
+//
+// Deprecated: Use [DescribeRecordWithin], which limits the size of the headers.
 func DescribeRecord(h http.Header, p int32, rec *record.Record, value schema.Decoded) {
 	setRecordHeaders(h, p, rec)
 	setDecodedHeaders(h, value)

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/chroniklog/chronik/api/client"
+	"github.com/chroniklog/chronik/api/client" //lint:ignore SA1019 the test checks that it gains no operations
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/registry"

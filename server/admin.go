@@ -359,6 +359,8 @@ func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
 func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
 
 // ScheduleEntries reports changes of schedules. It is not for use outside this module, and may be called before Start.
+//
+// Deprecated: The scheduler watches the metadata log instead.
 func (b *Broker) ScheduleEntries() *entries.Schedules { return &b.entries.Schedules }
 
 // Internals returns the parts of the broker that the node's other services build on. It may be called before Start.

@@ -51,6 +51,8 @@ type Groups interface {
 }
 
 // Transactions is a Groups that coordinates transactions, too.
+//
+// Deprecated: Use [Services].
 type Transactions interface {
 	ServeTransactions(ctx context.Context, request []byte) (answer []byte, err error)
 }

@@ -34,6 +34,8 @@ func servicesOf(g Groups) map[peer.Method]ServeFunc {
 }
 
 // Queues is a Groups that also runs work queues. It encodes its requests and responses itself.
+//
+// Deprecated: Use [Services].
 type Queues interface {
 	// ServeQueues executes a request for the partitions that this node leads.
 	ServeQueues(ctx context.Context, request []byte) (response []byte, err error)
@@ -42,52 +44,72 @@ type Queues interface {
 }
 
 // WebhookHistory is a Groups that also stores the attempts of webhooks. It encodes its requests and responses itself.
+//
+// Deprecated: Use [Services].
 type WebhookHistory interface {
 	ServeWebhookHistory(ctx context.Context, request []byte) (response []byte, err error)
 }
 
 // Queues calls the node's Queues.ServeQueues. The response belongs to the caller. A lost
 // request may have been applied.
+//
+// Deprecated: Use [Client.Call] with [MethodQueues].
 func (c *Client) Queues(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodQueues, request)
 }
 
 // QueueState is like Queues, but calls Queues.ServeQueueState.
+//
+// Deprecated: Use [Client.Call] with [MethodQueueState].
 func (c *Client) QueueState(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodQueueState, request)
 }
 
 // WebhookHistory is like Queues, but calls WebhookHistory.ServeWebhookHistory.
+//
+// Deprecated: Use [Client.Call] with [MethodWebhookHistory].
 func (c *Client) WebhookHistory(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodWebhookHistory, request)
 }
 
 // StoreChecker is a Groups that also tests the node's object store. It encodes its requests and responses itself.
+//
+// Deprecated: Use [Services].
 type StoreChecker interface {
 	ServeStoreCheck(ctx context.Context, request []byte) (response []byte, err error)
 }
 
 // CheckStore calls the node's StoreChecker.ServeStoreCheck.
+//
+// Deprecated: Use [Client.Call] with [MethodStoreCheck].
 func (c *Client) CheckStore(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodStoreCheck, request)
 }
 
 // ContinuousBackup is a Groups that also uploads logs and creates restore points. It encodes its requests and responses itself.
+//
+// Deprecated: Use [Services].
 type ContinuousBackup interface {
 	ServeContinuousBackup(ctx context.Context, request []byte) (response []byte, err error)
 }
 
 // ContinuousBackup calls the node's ContinuousBackup.ServeContinuousBackup.
+//
+// Deprecated: Use [Client.Call] with [MethodContinuousBackup].
 func (c *Client) ContinuousBackup(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodContinuousBackup, request)
 }
 
 // Mirrors is a Groups that also reports on mirrors and verifies their partitions. It encodes its requests and responses itself.
+//
+// Deprecated: Use [Services].
 type Mirrors interface {
 	ServeMirrors(ctx context.Context, request []byte) (response []byte, err error)
 }
 
 // Mirrors calls the node's Mirrors.ServeMirrors.
+//
+// Deprecated: Use [Client.Call] with [MethodMirrors].
 func (c *Client) Mirrors(ctx context.Context, request []byte) ([]byte, error) {
 	return c.Call(ctx, MethodMirrors, request)
 }

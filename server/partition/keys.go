@@ -26,6 +26,8 @@ type BatchKey struct {
 }
 
 // HashKeys appends the keys of a batch's records to dst, in order. It resets and reuses r.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func HashKeys(dst []BatchKey, r *record.Reader, batch []byte, maxDecompressed int) ([]BatchKey, error) {
 	h, err := r.Reset(batch, maxDecompressed)
 	if err != nil {
@@ -189,10 +191,14 @@ func (x *keyIndex) compactOrder() {
 }
 
 // IndexesKeys reports whether the key index is active. If so, StageBatch needs each batch's keys.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) IndexesKeys() bool { return s.keys.active }
 
 // ActivateKeys starts indexing the keys written at or above the returned offset. The caller then
 // reads the log below that offset into a KeyScan and passes it to MergeKeys.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) ActivateKeys() (from int64) {
 	if x := &s.keys; !x.active {
 		x.active, x.needsScan = true, true
@@ -209,9 +215,13 @@ func (s *State) ActivateKeys() (from int64) {
 // KeysNeedScan reports whether the caller should fill the index from the log with a KeyScan. That is the
 // case after ActivateKeys, and after a transaction commits whose keys were not all in memory. Lookups are
 // correct without the scan, but most of them then have to search the log.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) KeysNeedScan() bool { return s.keys.needsScan }
 
 // KeyScan collects the last writes of keys from a read of the log.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 type KeyScan struct {
 	x    keyIndex
 	view keyView
@@ -219,6 +229,8 @@ type KeyScan struct {
 }
 
 // NewKeyScan returns an empty scan. The caller feeds it batches from the start of the log.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) NewKeyScan() *KeyScan {
 	k := &KeyScan{x: newKeyIndex(s.limits.Keys), view: s.keys.view(), txns: make(map[int64]*keyTxn)}
 	k.x.settled = make(map[KeyHash]settledKey)
@@ -259,6 +271,8 @@ func (k *KeyScan) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
 // MergeKeys adds the result of a log scan to the key index. The scan must cover the log below from, the
 // offset that ActivateKeys returned. Newer writes in the index take precedence. If the index was reset or
 // has evicted keys in the meantime, the scanned values may be outdated, so they are ignored.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) MergeKeys(from int64, k *KeyScan) {
 	x := &s.keys
 	if !x.active {
@@ -294,10 +308,14 @@ func (s *State) MergeKeys(from int64, k *KeyScan) {
 
 // KeyFloor returns the offset from which the index is complete. A key that was last written below
 // it may be missing from the index.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) KeyFloor() int64 { return s.keys.floor }
 
 // LookupSettled returns a key's last visible write, with Offset NoOffset if there is none. If ok is
 // false, the index cannot tell: run a KeySearch and call again with its result as known.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) LookupSettled(h KeyHash, known *KnownKey) (k KeyState, ok bool) {
 	x := &s.keys
 	e, found := x.settled[h]

@@ -163,6 +163,8 @@ type txnWrites struct {
 }
 
 // KeySearch searches the log for the writes of one key that are missing from the index.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 type KeySearch struct {
 	view  keyView
 	known KnownKey
@@ -170,6 +172,8 @@ type KeySearch struct {
 
 // NewKeySearch starts a search for a key. Set condition if the search is for a conditional write,
 // which also depends on the writes of open transactions.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) NewKeySearch(h KeyHash, condition bool) *KeySearch {
 	x := &s.keys
 	k := &KeySearch{view: x.view()}

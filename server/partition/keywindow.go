@@ -5,6 +5,8 @@ import "github.com/chroniklog/chronik/storage/record"
 // KeyWindow is a cache that speeds up listing a compacted topic's keys when the key index cannot hold them
 // all. A listing looks keys up in log order. The cache holds the last writes of a run of keys that are
 // neighbors in the log, so one log scan serves many lookups.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 type KeyWindow struct {
 	max   int
 	below int64 // the log has been scanned up to this offset
@@ -16,6 +18,8 @@ type KeyWindow struct {
 
 // NewKeyWindow returns an empty cache that tracks the wanted keys. KeyWindow.Add also tracks the other
 // keys that the log scan encounters, up to Limits.Keys in total.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	w := &KeyWindow{max: s.limits.Keys, last: make(map[KeyHash]KeyState, 2*len(wanted))}
 	for _, h := range wanted {
@@ -27,6 +31,8 @@ func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 // PrepareKeyWindow returns the range of offsets that the caller must scan and pass to w.AddBatch to update the
 // cache w. The first scan starts at from. A later scan starts at the oldest transaction that was not visible during
 // the previous scan, because it may have committed since. If there was none, it starts where that scan ended.
+//
+// Deprecated: No node uses the in-memory key index. Use [State.CheckLastRecord].
 func (s *State) PrepareKeyWindow(w *KeyWindow, from int64) (start, below int64) {
 	if w.view.hidden == nil {
 		w.from = from

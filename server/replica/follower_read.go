@@ -34,6 +34,8 @@ type FollowerBatches struct {
 
 // ReadAsFollower is Read on an in-sync follower, up to the high watermark and last stable
 // offset that it knows. Its errors are those of partition.State.FollowerReadEnd and of the log.
+//
+// Deprecated: Use [Replica.ReadAsFollowerContext].
 func (r *Replica) ReadAsFollower(q FollowerRead) (FollowerBatches, error) {
 	return r.ReadAsFollowerContext(r.ctx, q)
 }
@@ -141,6 +143,8 @@ func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 
 // FindTimeAsFollower is like FindTime on a follower. The argument in, a result of CaughtUp, gives the offsets
 // to search. The search fails unless this replica's log starts where the leader's does.
+//
+// Deprecated: Use [Replica.FindTimeAsFollowerContext].
 func (r *Replica) FindTimeAsFollower(ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
 	return r.FindTimeAsFollowerContext(r.ctx, ts, in)
 }

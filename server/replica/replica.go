@@ -71,7 +71,7 @@ type Replica struct {
 // Open loads the log's last snapshot, replays the batches after it, and becomes the log's owner. The
 // replica is neither leader nor follower until Apply is called.
 //
-// Prefer OpenPlog. Open also accepts a log or store that lacks some methods of *plog.Log or *plog.Store, and
+// Deprecated: Use [OpenPlog]. Open also accepts a log or store that lacks some methods of *plog.Log or *plog.Store, and
 // silently uses fallbacks for them. Without PurgedOffset, for example, a leader cannot detect that compaction
 // has removed a tombstone before a follower copied it.
 func Open(ctx context.Context, opts Options) (*Replica, error) {

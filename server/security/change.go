@@ -196,6 +196,8 @@ func isOnlyPassword(c *auth.Credentials, password string) bool {
 }
 
 // SetVerifier is like SetVerifiers, but sets the user's SCRAM credential for a single mechanism.
+//
+// Deprecated: Use [Service.SetVerifiers].
 func (s *Service) SetVerifier(ctx context.Context, who *auth.Identity, name string, m auth.Mechanism, v *auth.Verifier) error {
 	return s.SetVerifiers(ctx, who, name, map[auth.Mechanism]*auth.Verifier{m: v})
 }

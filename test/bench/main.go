@@ -1,20 +1,11 @@
 // Command bench measures a node against what the machine could do at best and
 // against NATS JetStream, and prints one Markdown table of ratios.
 //
-//	make bench                         about 25 minutes
-//	BENCH_SHORT=1 make bench           about four
-//	make bench-cluster                 three nodes: about ten minutes
-//	BENCH_SHORT=1 make bench-cluster   under two
-//	make bench-tracing                 what tracing costs: five minutes
-//	BENCH_SHORT=1 make bench-tracing   under one
-//	make bench-accounts                what authentication, ACLs and TLS cost: ten minutes
-//	BENCH_SHORT=1 make bench-accounts  under two
-//	make bench-kafka                   the Kafka listener against Apache Kafka: about half an hour
-//	BENCH_SHORT=1 make bench-kafka     about six
-//	make bench-cloud                   three nodes with a cloud's links and disks: about twelve minutes
-//	go run . -cloud -only latency      one of its rows; an unknown name lists them
-//	make bench-failover                what real clients see when a node fails: about twelve minutes
+//	make bench                         one node; BENCH_SHORT=1 shortens this and most other targets
+//	go run . -cloud -only latency      one row of "make bench-cloud"; an unknown name lists the rows
 //	go run . -standby                  a standby against a plain mirror: about four minutes
+//
+// docs/internals/BENCHMARKS.md lists the targets and how long each takes.
 //
 // Absolute figures of a shared machine say little, so every workload is run
 // beside its limits (a handler that does nothing, the disk's own append and

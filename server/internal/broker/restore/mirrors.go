@@ -13,6 +13,8 @@ import (
 )
 
 // RedactMirrors removes the passwords and private keys of mirrors, and the definitions that cannot be read.
+//
+// Deprecated: Use [BackupMetadata.RedactSecrets], which covers every space.
 func (m *BackupMetadata) RedactMirrors() {
 	m.Entries = spaces.Redact(m.Entries, spaces.Of(spaces.Mirrors))
 }
