@@ -1,6 +1,6 @@
-// Package controller runs on the node that leads the metadata group. It detects
-// failed and recovered nodes, returns leadership to preferred replicas, and raises
-// the replication factor of topics as nodes join.
+// Package controller detects failed and recovered nodes, returns leadership to preferred
+// replicas, and raises the replication factor of topics as nodes join. It runs on the node
+// that leads the metadata group.
 //
 // Core is pure: it decides from heartbeats, the metadata image and a time passed
 // as an argument. Controller runs it in one goroutine, which ticks, proposes Core's

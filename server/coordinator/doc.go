@@ -1,4 +1,4 @@
-// Package coordinator is the group coordinator. It runs the pure state machines of
+// Package coordinator coordinates consumer groups. It runs the pure state machines of
 // package group with a log, a clock and waiting requests.
 //
 //	c := coordinator.New(coordinator.Options{Topics: broker, Logs: broker.LedLogs(), …})

@@ -1,5 +1,5 @@
 // Package jsonscan finds, validates and unescapes JSON values in place, and splits a stream of
-// them (split.go). It is pure. Request bodies and searches share it, because general JSON
+// them. It is pure. Request bodies and searches share it, because general JSON
 // libraries make both measurably slower (see docs/internals/DESIGN.md).
 //
 // It accepts exactly what encoding/json accepts. Like encoding/json it does not check UTF-8;

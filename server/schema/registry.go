@@ -1,4 +1,4 @@
-// Package schema is the schema registry, and encodes, decodes and validates records with its schemas.
+// Package schema runs the schema registry, and encodes, decodes and validates records with its schemas.
 //
 // Every node has the whole registry in memory, as a Catalog that follows the metadata log. The node
 // that receives a change parses and checks it, and proposes the resulting entries on the condition

@@ -1,4 +1,4 @@
-// Package transactions is the transaction coordinator. It runs the pure state
+// Package transactions coordinates transactions. It runs the pure state
 // machine of package txn with a log, a clock and connections to the other nodes.
 //
 //	c := transactions.New(transactions.Options{Topics: broker, Logs: broker.LedLogs(), …})

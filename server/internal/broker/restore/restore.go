@@ -1,5 +1,5 @@
-// Package restore is a node's side of package backup. It reads the metadata and the logs that a
-// backup keeps, and restores them into an empty cluster, or one topic into a running cluster.
+// Package restore reads the metadata and the logs that a backup keeps, and restores them into an empty
+// cluster, or one topic into a running cluster. It is a node's side of package backup.
 package restore
 
 import (
