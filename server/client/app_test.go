@@ -265,6 +265,76 @@ func TestProducerRecoversAfterAnOutage(t *testing.T) {
 	}
 }
 
+// The failing request is held until one record waits behind it, and the next Send waits for room.
+func TestProducerStopsOnFailure(t *testing.T) {
+	for code, status := range map[string]int{"forbidden": 403, "no_leader": 503, "invalid_schema": 422} {
+		topic := testTopic(t, AppOptions{}, TopicSpec{})
+		var failing atomic.Bool
+		inFlight, release := make(chan struct{}, 1), make(chan struct{})
+		c := topic.app.client.Through(transportFunc(func(r *http.Request) (*http.Response, error) {
+			if r.Method != http.MethodPost || !failing.Load() {
+				return topic.app.client.http.Transport.RoundTrip(r)
+			}
+			notify(inFlight)
+			<-release
+			return respond(status, fmt.Sprintf(`{"detail":"injected","code":%q,"retryable":%t,"outcome":"not_applied"}`, code, status == 503))
+		}))
+		var reports []error
+		app := NewApp(c, AppOptions{RetryFor: time.Millisecond, OnError: func(err error) {
+			failing.Store(false) // From now on, the node would store a record.
+			reports = append(reports, err)
+		}})
+		p := app.Topic(topic.name).Producer(ProducerOptions{StopOnFailure: true, BufferBytes: 3 * pendingOverhead})
+		send := func(value int) *Pending {
+			r, err := p.Send(t.Context(), Message{Value: value})
+			check(t, err)
+			return r
+		}
+		check(t, errorOf(send(0).Result(t.Context())))
+		failing.Store(true)
+		failed := send(1)
+		<-inFlight
+		behind := send(2)
+		blocked := make(chan error)
+		go func() { blocked <- errorOf(p.Send(t.Context(), Message{Value: 3})) }()
+		<-p.hurry // Send signals this before it waits for room.
+		close(release)
+
+		if err := errorOf(failed.Result(t.Context())); !isCode(err, code) || errors.Is(err, ErrStopped) {
+			t.Errorf("%s: the failed record: %v", code, err)
+		}
+		if err := p.Flush(t.Context()); !isCode(err, code) {
+			t.Errorf("%s: Flush: %v", code, err)
+		}
+		for i, err := range []error{errorOf(behind.Result(t.Context())), <-blocked, errorOf(p.Send(t.Context(), Message{Value: 4}))} {
+			if !errors.Is(err, ErrStopped) || !isCode(err, code) || errors.Is(err, ErrUnknownOutcome) {
+				t.Errorf("%s: record %d: %v", code, i+2, err)
+			}
+		}
+		check(t, p.Close())
+		if got := storedValues(t, topic); got != "0" || len(reports) != 2 || !errors.Is(reports[1], ErrStopped) {
+			t.Errorf("%s: stored %s, and reported %v", code, got, reports)
+		}
+	}
+}
+
+func TestStoppedProducerSendsNothingBehindAnInvalidRecord(t *testing.T) {
+	topic := testTopic(t, AppOptions{}, TopicSpec{})
+	p := topic.Producer(ProducerOptions{StopOnFailure: true, Linger: time.Hour})
+	var last *Pending
+	for _, value := range []string{"a", strings.Repeat("x", 2<<20), "b"} {
+		var err error
+		last, err = p.Send(t.Context(), Message{Value: value})
+		check(t, err)
+	}
+	if err := p.Close(); !IsRecordError(err) || errors.Is(err, ErrStopped) {
+		t.Errorf("Close: %v", err)
+	}
+	if err, got := errorOf(last.Result(t.Context())), storedValues(t, topic); !errors.Is(err, ErrStopped) || got != "a" {
+		t.Errorf("stored %s, and the last record has %v", got, err)
+	}
+}
+
 func TestConsumerCommitsWhatItHasHandled(t *testing.T) {
 	topic := testTopic(t, AppOptions{}, TopicSpec{})
 	writeValues(t, topic, "a", "b", "c")

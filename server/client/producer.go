@@ -23,17 +23,23 @@ const (
 // ErrClosed means that a producer was closed.
 var ErrClosed = errors.New("the producer is closed")
 
+// ErrStopped means that a producer with StopOnFailure did not send a record. The error also wraps the earlier failure.
+var ErrStopped = errors.New("the producer has stopped, because an earlier record failed")
+
 // ProducerOptions configure a [BatchProducer]. The zero value is ready.
 type ProducerOptions struct {
 	Linger      time.Duration // how long a record waits for others; default 5ms
 	BufferBytes int64         // the size of unacknowledged records at which Send waits; default 16 MiB
+	// StopOnFailure stops the producer for good at its first failure, even an invalid record, so that no later batch is stored.
+	StopOnFailure bool
 }
 
 // BatchProducer collects records and writes them in batches, each once and those of a key in order. It is safe for
 // concurrent use. Keep one for the life of the program, because the cluster remembers each for a week.
 //
 // An invalid record fails alone. If a batch is denied or still fails after RetryFor, the records behind it fail too.
-// Failures go to OnError, which must not wait for the producer. Later records are written as usual.
+// Failures go to OnError, which must not wait for the producer. Later records are written as usual, unless
+// StopOnFailure is set.
 type BatchProducer struct {
 	topic          *TopicHandle
 	options        ProducerOptions
@@ -47,7 +53,7 @@ type BatchProducer struct {
 	waiting []*Pending
 	done    chan struct{} // of the newest batch; nil before the first
 	failure error         // the first since the last Flush
-	closed  bool
+	sendErr error         // why Send accepts no more records
 }
 
 // Pending is a record that a producer has accepted.
@@ -114,9 +120,9 @@ func (p *BatchProducer) add(ctx context.Context, r *Pending) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
+	if p.sendErr != nil {
 		p.room.Release(r.size)
-		return ErrClosed
+		return p.sendErr
 	}
 	if len(p.waiting) == 0 {
 		p.done = make(chan struct{})
@@ -165,13 +171,17 @@ func (p *BatchProducer) Close() error { return p.Shutdown(context.Background()) 
 
 // Shutdown is Close, except that the remaining records fail when ctx ends.
 func (p *BatchProducer) Shutdown(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
+	p.rejectSends(ErrClosed)
 	err := p.Flush(ctx)
 	p.cancel(ErrClosed)
 	p.running.Wait()
 	return errors.Join(err, p.takeFailure())
+}
+
+func (p *BatchProducer) rejectSends(reason error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sendErr = cmp.Or(p.sendErr, reason)
 }
 
 func (p *BatchProducer) run(ctx context.Context) {
@@ -213,9 +223,14 @@ func (p *BatchProducer) write(ctx context.Context, batch []*Pending) {
 	for rest := entriesOf(batch); len(rest) > 0 && outage == nil; rest = slices.DeleteFunc(rest, entry.settled) {
 		n, err := p.writer.write(ctx, rest)
 		failure = cmp.Or(failure, err)
-		if IsRecordError(err) {
+		switch {
+		case err != nil && p.options.StopOnFailure:
 			rest[n].fail(err)
-		} else {
+			outage = fmt.Errorf("%w: %w", ErrStopped, err)
+			p.rejectSends(outage)
+		case IsRecordError(err):
+			rest[n].fail(err)
+		default:
 			outage = err
 		}
 	}

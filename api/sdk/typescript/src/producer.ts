@@ -28,6 +28,8 @@ export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks
    * listener or the client's, the producer continues after a failed batch without a `flush`.
    */
   onError?: ErrorListener | undefined;
+  /** Stops the producer for good at its first failure, even an invalid record, so that no later batch is stored. */
+  stopOnFailure?: boolean | undefined;
 }
 
 /** A record that a producer has accepted. */
@@ -63,6 +65,7 @@ type SendOptions = MessageOptions & Pick<CallOptions, "signal" | "traceparent">;
 const noOptions: Readonly<SendOptions> = {};
 
 type Result = WriteResult | ChronikError;
+type Resumption = "at once" | "after flush" | "never";
 
 class Batch {
   lines: string[] = [];
@@ -111,7 +114,7 @@ interface Waiter {
  *
  * A record that the server rejects fails alone. If a batch fails for another reason, such as an outage of more than
  * `retryForMs`, no record overtakes it: those behind it fail too. With `onError`, the producer reports that and
- * continues. Without it, `send` rejects until you have called `flush`.
+ * continues. Without it, `send` rejects until you have called `flush`. With `stopOnFailure`, it always rejects.
  */
 export class Producer {
   readonly #transport: Transport;
@@ -119,7 +122,8 @@ export class Producer {
   readonly #options: ProducerOptions;
   readonly #traceparent: CallOptions["traceparent"];
   readonly #report: ErrorListener;
-  readonly #recovers: boolean;
+  /** When the producer accepts records again after it has given up. */
+  readonly #resumes: Resumption;
   readonly #onClosed: () => void;
   readonly #lingerMs: number;
   readonly #maxRecords: number;
@@ -134,7 +138,7 @@ export class Producer {
   #overflow: Error | undefined;
   #last: Batch | undefined;
   #bufferedBytes = 0;
-  /** Why the producer has given up, until the next flush. */
+  /** Why the producer has given up, until it resumes. */
   #gaveUp: ChronikError | undefined;
   #topicBytes: number | undefined;
   #topicBytesExpireAt = 0;
@@ -151,7 +155,7 @@ export class Producer {
     this.#options = { ...options, traceparent: "" };
     this.#traceparent = options.traceparent;
     this.#report = transport.reporter(options.onError);
-    this.#recovers = Boolean(options.onError) || transport.hasListener;
+    this.#resumes = options.stopOnFailure ? "never" : options.onError || transport.hasListener ? "at once" : "after flush";
     this.#onClosed = onClosed;
     this.#lingerMs = atLeast(0, options.lingerMs ?? 5, "lingerMs");
     this.#maxRecords = Math.min(atLeast(1, options.maxBatchRecords ?? Infinity, "maxBatchRecords"), maxOrderedRecords);
@@ -195,7 +199,8 @@ export class Producer {
       }
     }
     const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean) ?? this.#overflow ?? own.failed?.unseenFailure();
-    this.#overflow = this.#gaveUp = undefined;
+    this.#overflow = undefined;
+    if (this.#resumes === "after flush") this.#gaveUp = undefined;
     if (failure) throw failure;
   }
 
@@ -316,15 +321,15 @@ export class Producer {
    * trying each batch for as long would hold up close for hours.
    */
   #giveUp(first: Batch, failure: ChronikError): Batch[] {
-    this.#gaveUp = notSent(failure, this.#recovers);
+    this.#gaveUp = notSent(failure, this.#resumes);
     this.#admitWaiters();
     const batches = [first, ...this.#queue.splice(0)];
     for (const batch of batches) {
-      const error = notSent(failure, this.#recovers); // each has its own count of records
+      const error = notSent(failure, this.#resumes); // each has its own count of records
       batch.results = batch.lines.map((_, i) => batch.results[i] ?? error);
     }
     // This precedes the reports, so that the listener can already send.
-    if (this.#recovers) this.#gaveUp = undefined;
+    if (this.#resumes === "at once") this.#gaveUp = undefined;
     return batches;
   }
 
@@ -369,8 +374,8 @@ export class Producer {
         if (run.length > 1 || !blamesRecord(error)) return (results.push(...part), error);
       }
       results.push(...part);
-      const temporary = part.find((result): result is ChronikError => result instanceof ChronikError && result.retryable);
-      if (temporary) return temporary;
+      const reason = part.find((result): result is ChronikError => result instanceof ChronikError && (result.retryable || this.#resumes === "never"));
+      if (reason) return reason;
     }
     return undefined;
   }
@@ -442,7 +447,8 @@ function blamesRecord(error: ChronikError): boolean {
 }
 
 /** Returns the error of the records behind a failure. */
-function notSent(cause: ChronikError, recovers: boolean): ChronikError {
-  const detail = `the record was not sent, because an earlier one failed${recovers ? "" : "; call flush before you send more, or set onError"}. The failure was: ${cause.detail}`;
+function notSent(cause: ChronikError, resumes: Resumption): ChronikError {
+  const advice = { "at once": "", "after flush": "; call flush before you send more, or set onError", never: "; the producer has stopped: create a new one" }[resumes];
+  const detail = `the record was not sent, because an earlier one failed${advice}. The failure was: ${cause.detail}`;
   return new (cause instanceof ClosedError ? ChronikError : (cause.constructor as typeof ChronikError))({ ...cause, detail, outcome: "not_applied", cause });
 }

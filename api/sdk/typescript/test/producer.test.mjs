@@ -138,6 +138,35 @@ test("with onError, a producer reports a loss and continues without a flush", as
   }
 });
 
+test("with stopOnFailure, no record follows a failed batch, even with onError or after a flush", async () => {
+  for (const [status, code] of [[403, "forbidden"], [503, "no_leader"], [422, "invalid_schema"]]) {
+    const [inFlight, release] = [gate(), gate()];
+    let [requests, reported] = [0, 0];
+    const fail = async () => (inFlight.open(), await release, problem(status, code));
+    const topic = topicWith(async (url, init) => (isBatch(url) && ++requests === 2 ? fail() : fetch(url, init)), { retryForMs: 0 });
+    const onError = (error) => (reported += error.failedRecords ?? 0);
+    const producer = topic.producer({ stopOnFailure: true, onError, maxBatchRecords: 1, maxBufferBytes: 100 });
+    await Promise.all([producer.send(0), producer.send(1), inFlight]);
+    const behind = range(40).map((n) => producer.send(2 + n)); // Some of them wait for room.
+    release.open();
+    await assert.rejects(producer.flush(), { code });
+    const notSent = { code, outcome: "not_applied", message: /has stopped/ };
+    for (const delivery of await Promise.all(behind)) await assert.rejects(delivery.result(), notSent);
+    await assert.rejects(producer.send(42), notSent);
+    await producer.close();
+    assert.deepEqual([await values(topic.read()), reported], [[0], 41]);
+  }
+});
+
+test("with stopOnFailure, a batch is not continued behind an invalid record", async () => {
+  const topic = topicWith();
+  const producer = topic.producer({ stopOnFailure: true, lingerMs: 60_000 });
+  const [, , last] = await Promise.all([producer.send(0), producer.send(1, { partition: 9 }), producer.send(2)]);
+  await assert.rejects(producer.close(), { code: "unknown_partition" });
+  await assert.rejects(last.result(), { outcome: "not_applied", message: /not sent/ });
+  assert.deepEqual(await values(topic.read()), [0]);
+});
+
 test("the reports of a loss count its records", async () => {
   const counts = [];
   const topic = topicWith(async () => problem(503, "no_leader"), { retryForMs: 0, onError: (error) => counts.push(error.failedRecords) });

@@ -211,6 +211,45 @@ async def test_producer_with_on_error_reports_each_lost_batch_and_continues(conn
         await producer.close()
 
 
+@pytest.mark.parametrize(("status", "code"), [(403, "forbidden"), (503, "no_leader"), (422, "invalid_schema")])
+@pytest.mark.parametrize("listens", [True, False])
+async def test_producer_stops_on_failure(connect, proxy, topic, status, code, listens):
+    def fail(_):
+        proxy.hang(None)
+        return reply(status, problem(status, code, retryable=status == 503))
+
+    proxy.on("/batches", lambda exchange: exchange.forward(), fail)
+    errors = []
+    options = {"stop_on_failure": True, "on_error": errors.append if listens else None, "max_batch_records": 1}
+    producer = connect(proxy.url, retry_for=0).topic(topic.name).producer(**options)
+    await producer.send(0)
+    await producer.send(1)
+    await AsyncWait.until(lambda: len(proxy.requests("/batches")) == 2)
+    behind = [await producer.send(2), await producer.send(3)]
+    proxy.closing.set()
+    with pytest.raises(chronik.ChronikError, match=code):
+        await producer.flush()
+    for delivery in behind:
+        with pytest.raises(chronik.ChronikError, match="not sent") as caught:
+            await delivery.result()
+        assert (caught.value.code, caught.value.outcome) == (code, "not_applied")
+    with pytest.raises(chronik.ChronikError, match="has stopped"):
+        await producer.send(4)
+    await producer.close()
+    await AsyncWait.until(lambda: len(errors) == 3 * listens)
+    assert [record.json() async for record in topic.read()] == [0]
+
+
+async def test_stopped_producer_sends_nothing_behind_an_invalid_record(topic):
+    producer = topic.producer(stop_on_failure=True, linger=600, max_batch_bytes=4 << 20)
+    deliveries = [await producer.send(value) for value in ("a", "x" * (2 << 20), "b")]
+    with pytest.raises(chronik.InvalidRequestError, match="too_large"):
+        await producer.close()
+    with pytest.raises(chronik.ChronikError, match="not sent"):
+        await deliveries[2].result()
+    assert [record.text() async for record in topic.read()] == ["a"]
+
+
 async def test_no_record_follows_a_failure_that_nobody_has_seen(connect, proxy, topic, caplog):
     proxy.on("/batches", Reply(502))
     producer = connect(proxy.url, retry_for=0).topic(topic.name).producer()

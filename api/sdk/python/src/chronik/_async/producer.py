@@ -90,6 +90,7 @@ class AsyncProducer(runtime.Closable):
     Create it with Topic.producer. An invalid record fails alone. If a request is denied, or still fails after the client's
     retry_for, the records that wait behind it fail too, so that they do not overtake it. With an on_error, the producer reports
     that and continues. Without one, send() raises until flush() or result() has reported the failure.
+    With stop_on_failure, send() always raises after the first failure.
     """
 
     def __init__(
@@ -104,11 +105,13 @@ class AsyncProducer(runtime.Closable):
         max_batch_bytes: int,
         max_buffer_bytes: int,
         on_error: OnError | None,
+        stop_on_failure: bool = False,
     ) -> None:
         self._transport = transport.copy()
         self._connections = transport.connections
         self._tracing = transport.tracing
         self._on_error = on_error
+        self._stop_on_failure = stop_on_failure
         self._topic = topic
         self._path = topic_path
         self._query = query
@@ -170,6 +173,8 @@ class AsyncProducer(runtime.Closable):
                     await self._state.wait_for(lambda: self._buffered < self._max_buffer or self._closed or self._gap is not gap)
                 if self._closed or self._connections.closing:
                     raise ClosedError("the producer or its client is closed: create a new one")
+                if self._gap is not None and self._stop_on_failure:
+                    raise _not_sent(self._gap, "; the producer has stopped: create a new one") from self._gap.__cause__
                 if self._gap is not None and (self._gap_unseen or self._gap is not gap):
                     advice = "; call flush() before you send again, or give the producer an on_error" if self._gap_unseen else ""
                     raise _not_sent(self._gap, advice) from self._gap.__cause__
@@ -366,7 +371,7 @@ class AsyncProducer(runtime.Closable):
                     results = [error]
                 batch.results += results
                 for result in results:
-                    if isinstance(result, ChronikError) and (result.retryable or result.status in (401, 403)):
+                    if isinstance(result, ChronikError) and (self._stop_on_failure or result.retryable or result.status in (401, 403)):
                         return result
         except Exception as cause:  # for example from the application's token function
             failure = ChronikError(f"the batch could not be sent: {cause!r}", code="producer_failed", outcome="unknown")

@@ -214,6 +214,7 @@ class AsyncTopic:
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
         on_error: OnError | None = None,
+        stop_on_failure: bool = False,
     ) -> AsyncProducer:
         """Return a producer, which collects records and writes them in batches.
 
@@ -224,6 +225,7 @@ class AsyncTopic:
             max_buffer_bytes: The size of unacknowledged records at which send() waits.
             on_error: Gets the first error of each batch that has failed, and must not wait for the producer. The default
                 is the client's.
+            stop_on_failure: Stop for good at the first failure, even an invalid record, so that no later batch is stored.
         """
         return AsyncProducer(
             self._transport,
@@ -235,6 +237,7 @@ class AsyncTopic:
             max_batch_bytes=max_batch_bytes,
             max_buffer_bytes=max_buffer_bytes,
             on_error=self._transport.listener(on_error),
+            stop_on_failure=stop_on_failure,
         )
 
     def read(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> AsyncRecords:

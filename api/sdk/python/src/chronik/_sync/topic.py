@@ -215,6 +215,7 @@ class Topic:
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
         on_error: OnError | None = None,
+        stop_on_failure: bool = False,
     ) -> Producer:
         """Return a producer, which collects records and writes them in batches.
 
@@ -225,6 +226,7 @@ class Topic:
             max_buffer_bytes: The size of unacknowledged records at which send() waits.
             on_error: Gets the first error of each batch that has failed, and must not wait for the producer. The default
                 is the client's.
+            stop_on_failure: Stop for good at the first failure, even an invalid record, so that no later batch is stored.
         """
         return Producer(
             self._transport,
@@ -236,6 +238,7 @@ class Topic:
             max_batch_bytes=max_batch_bytes,
             max_buffer_bytes=max_buffer_bytes,
             on_error=self._transport.listener(on_error),
+            stop_on_failure=stop_on_failure,
         )
 
     def read(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> Records:
