@@ -250,8 +250,8 @@ func (m *machines) reload(id, changes int) {
 	})
 }
 
-// steady writes records through whichever node answers. What it is answered with is
-// 201, or that another node or another moment is better.
+// steady writes records through whichever node answers. It expects 201,
+// 200 for a retry, or an error that asks for a retry.
 type steady struct {
 	m     *machines
 	login atomic.Pointer[string]
@@ -301,6 +301,11 @@ func (w *steady) write(client *http.Client, i int) (last error) {
 		switch last = fmt.Errorf("%s: %s", resp.Status, text); resp.StatusCode {
 		case http.StatusCreated:
 			return nil
+		case http.StatusOK: // A duplicate is correct only if an earlier attempt may have stored the record.
+			if try > 0 {
+				return nil
+			}
+			return last
 		case http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 			time.Sleep(10 * time.Millisecond)
 		default:
