@@ -31,7 +31,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
 .PHONY: bench bench-cluster bench-cloud bench-failover bench-election bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
-.PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
+.PHONY: compat compat-full chaos chaos-reference upgrade behavior test-root helm tools release release-check check-clean clean
 .PHONY: version packages image release-image registry-chart lint-workflows
 .PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk
 
@@ -131,6 +131,11 @@ test-root: ## test a full disk, failing syncs, low memory, a network partition, 
 upgrade: ## upgrade three nodes from each earlier release under load, with a rollback (needs the full Git history)
 	CHRONIK_UPGRADE=1 $(TEST) -count=1 -timeout 14m -parallel 3 -v -run '^TestUpgrade' ./test/chaos
 
+LAST_RELEASE ?= 4c4724d6
+
+behavior: ## run the client tests and the manual of LAST_RELEASE against the current code (needs the Git history, python3, npm, and the tools of test-docs)
+	CHRONIK_RELEASE=$(LAST_RELEASE) $(TEST) -count=1 -timeout 20m -v -run '^TestReleasedBehavior$$' ./test/released
+
 realrun: build ## write Go's source tree to a node that is killed halfway, and read it back (REALRUN_SHORT=1 for a subset)
 	go run ./test/realrun -chronik bin/chronik
 
@@ -177,7 +182,7 @@ full-endurance:
 	ENDURANCE_TIME=$${ENDURANCE_TIME:-1h} $(TEST) -count=1 -timeout 0 -v -run TestRealLimits ./test/endurance
 full-compat: compat-full
 full-clients:
-	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients
+	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients behavior
 full-release:
 	$(MAKE) release-check alerts TOOL_FLAGS=--source
 
