@@ -118,6 +118,11 @@ func (s *searcher) line(l *client.Line) error {
 			s.query.Set("cursor", place.Cursor)
 		}
 		s.searched = place.Search
+		for _, missed := range *cmp.Or(place.Missed, &[]client.Missed{}) {
+			missed.Topic = cmp.Or(missed.Topic, s.r.cmd.Topics[0])
+			s.r.sink.progress.clear()
+			printWarnings(s.r.streams, missed.Error())
+		}
 		return nil
 	}
 	l.Topic = cmp.Or(l.Topic, s.r.cmd.Topics[0]) // a read of one topic omits it

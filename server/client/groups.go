@@ -141,12 +141,12 @@ type GroupPage struct {
 	MissedAck string   `json:"missed_ack,omitempty"`
 }
 
-// Missed is a range of offsets that retention or a trim deleted before the group read it.
-// [GroupHandle.Consume] passes it to [AppOptions.OnError], wrapped.
+// Missed is a range of offsets that retention or a trim deleted before it was read.
+// [GroupHandle.Consume], [TopicHandle.Read] and [TopicHandle.Follow] pass it to [AppOptions.OnError]: use [errors.As].
 type Missed struct {
 	TopicPartition
 	Offset         int64 `json:"offset"`           // the first missing offset
-	LogStartOffset int64 `json:"log_start_offset"` // where the group continues
+	LogStartOffset int64 `json:"log_start_offset"` // where the read continues
 }
 
 // Error describes the range.

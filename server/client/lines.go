@@ -25,6 +25,9 @@ type Place struct {
 	Cursor     string   `json:"cursor"`      // of a topic
 	NextOffset int64    `json:"next_offset"` // of a partition
 	Search     Searched `json:"search"`
+	// Missed is nil unless records were deleted before the read reached them. Only a read of several topics sets their
+	// Topic. The pointer keeps Place comparable.
+	Missed *[]Missed `json:"missed,omitempty"`
 }
 
 // Searched is what a search has looked at.

@@ -125,8 +125,10 @@ type Record struct {
 	Timestamp  time.Time
 	Key, Value []byte // nil is null
 	Headers    []Header
-	// SchemaError says why the option Decode failed. Value then has the stored bytes.
-	SchemaError string
+	// SchemaID names the schema with which the option Decode has converted Value.
+	SchemaID int32
+	// SchemaError and KeySchemaError say why the option Decode failed. Value or Key then has the stored bytes.
+	SchemaError, KeySchemaError string
 	// Cursor is set by Read and Follow. A read from there skips no later record, but may repeat some.
 	Cursor string
 }
@@ -166,7 +168,7 @@ func newRecord(g *GroupRecord, topic string) (*Record, error) {
 	stored, err := g.Record()
 	r := &Record{
 		Topic: cmp.Or(g.Topic, topic), Partition: g.Partition, Offset: g.Offset, Timestamp: time.UnixMilli(g.Timestamp),
-		Key: stored.Key, Value: stored.Value, SchemaError: g.SchemaError,
+		Key: stored.Key, Value: stored.Value, SchemaID: g.SchemaID, SchemaError: g.SchemaError, KeySchemaError: g.KeySchemaError,
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.position(), err)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -32,6 +33,7 @@ type ReadOptions struct {
 }
 
 // Read iterates over the records up to the end of the topic. An error is the last element.
+// [AppOptions.OnError] gets each [Missed] range, and a node's warning that the read may skip records.
 func (t *TopicHandle) Read(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
 	return t.records(ctx, nil, o, false)
 }
@@ -87,13 +89,16 @@ type reading struct {
 	path   string
 	query  url.Values
 	follow bool
+	warned bool // every page repeats its warnings
 }
 
 type recordPage struct {
-	Records []GroupRecord
-	Cursor  string
-	More    bool
-	Search  Searched
+	Records  []GroupRecord
+	Cursor   string
+	More     bool
+	Search   Searched
+	Missed   []Missed
+	Warnings []string
 }
 
 func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) error {
@@ -103,9 +108,7 @@ func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) erro
 		if err != nil {
 			return err
 		}
-		if s := page.Search; s.Failed > 0 {
-			r.topic.app.options.OnError(fmt.Errorf("%d records of topic %s could not be evaluated and were skipped: %s", s.Failed, name, s.FirstFailure))
-		}
+		r.reportSkips(&page)
 		for i := range page.Records {
 			record, err := newRecord(&page.Records[i], name)
 			if err != nil {
@@ -129,6 +132,22 @@ func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) erro
 		}
 		r.query.Set("cursor", page.Cursor)
 		r.query.Set("limit", strconv.Itoa(pageRecords))
+	}
+}
+
+// reportSkips tells OnError about the records that a page has skipped, and warns once if later pages may skip some.
+func (r *reading) reportSkips(page *recordPage) {
+	name, report := r.topic.name, r.topic.app.options.OnError
+	if s := page.Search; s.Failed > 0 {
+		report(fmt.Errorf("%d records of topic %s could not be evaluated and were skipped: %s", s.Failed, name, s.FirstFailure))
+	}
+	for _, missed := range page.Missed {
+		missed.Topic = name
+		report(missed)
+	}
+	if len(page.Warnings) > 0 && !r.warned {
+		r.warned = true
+		report(fmt.Errorf("reading topic %s: %s", name, strings.Join(page.Warnings, "; ")))
 	}
 }
 
