@@ -4,61 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
 )
 
 type spreadRequestJSON struct {
 	DryRun   bool   `json:"dry_run"`
 	Throttle *int64 `json:"throttle_bytes_per_second"`
 	MaxMoves *int   `json:"max_moves"`
-}
-
-type spreadStatusJSON struct {
-	Running   bool           `json:"running"`
-	StartedAt time.Time      `json:"started_at,omitzero"`
-	Throttle  int64          `json:"throttle_bytes_per_second,omitempty"`
-	MaxMoves  int            `json:"max_moves,omitempty"`
-	Planned   int            `json:"planned,omitempty"`
-	Moving    int            `json:"moving"`
-	Remaining spreadPlanJSON `json:"remaining"`
-}
-
-type spreadPlanJSON struct {
-	TotalMoves   int              `json:"total_moves"`
-	TotalSkipped int              `json:"total_skipped"`
-	Moves        []spreadMoveJSON `json:"moves"`
-	Skipped      []spreadSkipJSON `json:"skipped"`
-	Nodes        []spreadNodeJSON `json:"nodes"`
-}
-
-type spreadMoveJSON struct {
-	Topic     string          `json:"topic"`
-	Partition int32           `json:"partition"`
-	From      []server.NodeID `json:"from"`
-	To        []server.NodeID `json:"to"`
-	Reason    string          `json:"reason"`
-}
-
-type spreadSkipJSON struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Reason    string `json:"reason"`
-	Detail    string `json:"detail"`
-}
-
-type spreadNodeJSON struct {
-	ID            server.NodeID `json:"id"`
-	Rack          string        `json:"rack,omitempty"`
-	Excluded      string        `json:"excluded,omitempty"`
-	Replicas      int           `json:"replicas"`
-	ReplicasAfter int           `json:"replicas_after"`
-	Leaders       int           `json:"leaders"`
-	LeadersAfter  int           `json:"leaders_after"`
 }
 
 // withSpreader adapts a handler that needs the broker to be a spreader.
@@ -128,33 +85,34 @@ func (s *Server) stopSpread(b spreader, w http.ResponseWriter, r *http.Request) 
 	return response.WriteJSON(w, s.spreadStatusJSON(r.Context(), status))
 }
 
-func (s *Server) spreadStatusJSON(ctx context.Context, status server.SpreadStatus) spreadStatusJSON {
-	return spreadStatusJSON{
-		Running: status.Running, StartedAt: status.StartedAt, Throttle: status.Options.Throttle, MaxMoves: status.Options.MaxMoves,
-		Planned: status.Planned, Moving: status.Moving, Remaining: s.spreadPlanJSON(ctx, status.Remaining),
+func (s *Server) spreadStatusJSON(ctx context.Context, status server.SpreadStatus) client.SpreadStatus {
+	return client.SpreadStatus{
+		Running: status.Running, StartedAt: status.StartedAt, Planned: status.Planned, Moving: status.Moving,
+		SpreadOptions: client.SpreadOptions{Throttle: optional(status.Options.Throttle), MaxMoves: status.Options.MaxMoves},
+		Remaining:     s.spreadPlanJSON(ctx, status.Remaining),
 	}
 }
 
 // spreadPlanJSON lists at most a page of moves and of skipped partitions, and only those of
 // topics that the caller may describe. The totals count all of them.
-func (s *Server) spreadPlanJSON(ctx context.Context, plan server.SpreadPlan) spreadPlanJSON {
+func (s *Server) spreadPlanJSON(ctx context.Context, plan server.SpreadPlan) client.SpreadPlan {
 	who := identityOf(ctx)
-	out := spreadPlanJSON{
+	out := client.SpreadPlan{
 		TotalMoves: len(plan.Moves), TotalSkipped: len(plan.Skipped),
-		Moves: []spreadMoveJSON{}, Skipped: []spreadSkipJSON{}, Nodes: make([]spreadNodeJSON, len(plan.Nodes)),
+		Moves: []client.SpreadMove{}, Skipped: []client.SpreadSkip{}, Nodes: make([]client.SpreadNode, len(plan.Nodes)),
 	}
 	for _, m := range plan.Moves {
 		if len(out.Moves) < s.limits.MaxPage && s.authz.MayDescribe(who, auth.Topic, m.Topic) {
-			out.Moves = append(out.Moves, spreadMoveJSON(m))
+			out.Moves = append(out.Moves, client.SpreadMove(m))
 		}
 	}
 	for _, skip := range plan.Skipped {
 		if len(out.Skipped) < s.limits.MaxPage && s.authz.MayDescribe(who, auth.Topic, skip.Topic) {
-			out.Skipped = append(out.Skipped, spreadSkipJSON(skip))
+			out.Skipped = append(out.Skipped, client.SpreadSkip(skip))
 		}
 	}
 	for i, n := range plan.Nodes {
-		out.Nodes[i] = spreadNodeJSON(n)
+		out.Nodes[i] = client.SpreadNode(n)
 	}
 	return out
 }

@@ -11,17 +11,10 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/client"
 )
 
-// verifySummaryJSON is schema MirrorVerifySummary.
-type verifySummaryJSON struct {
-	Partitions int `json:"partitions"`
-	Equal      int `json:"equal"`
-	Different  int `json:"different"`
-	Failed     int `json:"failed"`
-}
-
-func (s *verifySummaryJSON) add(result string) {
+func countVerification(s *client.MirrorVerifySummary, result string) {
 	s.Partitions++
 	switch result {
 	case "equal":
@@ -90,12 +83,12 @@ func (s *Server) runVerification(w http.ResponseWriter, r *http.Request, name st
 	}()
 	heartbeat := time.NewTicker(s.limits.Heartbeat)
 	defer heartbeat.Stop()
-	var summary verifySummaryJSON
+	var summary client.MirrorVerifySummary
 	for finished := false; !finished; {
 		var line any
 		select {
 		case v := <-results:
-			summary.add(v.Result)
+			countVerification(&summary, v.Result)
 			line = v
 		case <-heartbeat.C:
 			line = map[string]any{"heartbeat": summary}

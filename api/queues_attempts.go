@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 )
@@ -32,35 +33,16 @@ const (
 	attemptToken = "attempt %d %d"
 )
 
-// attemptJSON is schema WebhookAttempt.
-type attemptJSON struct {
-	Time              time.Time `json:"time"`
-	DurationMs        int64     `json:"duration_ms"`
-	Result            string    `json:"result"`
-	URL               string    `json:"url"`
-	Node              int32     `json:"node"`
-	WebhookID         string    `json:"webhook_id"`
-	Test              bool      `json:"test,omitempty"`
-	Topic             string    `json:"topic,omitempty"`
-	Partition         *int32    `json:"partition,omitempty"`
-	Offset            *int64    `json:"offset,omitempty"`
-	Delivery          int32     `json:"delivery,omitempty"`
-	Status            int32     `json:"status,omitempty"`
-	Error             string    `json:"error,omitempty"`
-	Response          string    `json:"response,omitempty"`
-	ResponseTruncated bool      `json:"response_truncated,omitempty"`
-}
-
 // attemptsJSON is schema WebhookAttempts.
 type attemptsJSON struct {
-	Attempts      []attemptJSON `json:"attempts"`
-	NextPageToken *string       `json:"next_page_token,omitempty"`
+	Attempts      []client.Attempt `json:"attempts"`
+	NextPageToken *string          `json:"next_page_token,omitempty"`
 }
 
-func newAttemptJSON(q *queue.Queue, a *push.Attempt, topic string) attemptJSON {
-	out := attemptJSON{
+func newAttemptJSON(q *queue.Queue, a *push.Attempt, topic string) client.Attempt {
+	out := client.Attempt{
 		Time: time.UnixMicro(a.Time).Truncate(time.Millisecond).UTC(), DurationMs: a.DurationMs, Result: resultSucceeded, URL: a.URL,
-		Node: a.Node, WebhookID: a.WebhookID, Test: a.Test(), Topic: topic, Delivery: a.Delivery, Status: a.Status, Error: a.Error,
+		Node: a.Node, WebhookID: a.WebhookID, Test: a.Test(), Topic: topic, Delivery: int(a.Delivery), Status: int(a.Status), Error: a.Error,
 		Response: a.Response, ResponseTruncated: a.Truncated,
 	}
 	if a.Failed() {
@@ -200,7 +182,7 @@ func (s *Server) writeAttempts(w http.ResponseWriter, r *http.Request, q *queue.
 	if err != nil {
 		return err
 	}
-	out := attemptsJSON{Attempts: make([]attemptJSON, len(page)), NextPageToken: next}
+	out := attemptsJSON{Attempts: make([]client.Attempt, len(page)), NextPageToken: next}
 	for i := range page {
 		out.Attempts[i] = newAttemptJSON(q, &page[i], topicOf(&page[i]))
 	}

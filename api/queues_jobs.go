@@ -7,12 +7,12 @@ import (
 	"iter"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -25,24 +25,9 @@ type queueJobs interface {
 	RedriveJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, strict bool) (int64, error)
 }
 
-type jobJSON struct {
-	Topic         string    `json:"topic"`
-	Partition     int32     `json:"partition"`
-	Offset        int64     `json:"offset"`
-	State         string    `json:"state"`
-	Detail        string    `json:"detail,omitempty"`
-	Deliveries    *int      `json:"deliveries,omitempty"`
-	Redrives      int       `json:"redrives,omitempty"`
-	DueAt         time.Time `json:"due_at,omitzero"`
-	LockedUntil   time.Time `json:"locked_until,omitzero"`
-	LastError     string    `json:"last_error,omitempty"`
-	LastErrorAt   time.Time `json:"last_error_at,omitzero"`
-	LastTraceback string    `json:"last_traceback,omitempty"`
-}
-
-func newJobJSON(j *queue.Job) jobJSON {
-	out := jobJSON{
-		Topic: j.Topic, Partition: j.Partition, Offset: j.Offset, State: j.State, Detail: j.Detail, Redrives: j.Redrives,
+func newJobJSON(j *queue.Job) client.Job {
+	out := client.Job{
+		JobID: client.JobID{Topic: j.Topic, Partition: j.Partition, Offset: j.Offset}, State: j.State, Detail: j.Detail, Redrives: j.Redrives,
 		DueAt: j.DueAt, LockedUntil: j.LockedUntil, LastError: j.LastError, LastErrorAt: j.LastErrorAt, LastTraceback: j.LastTraceback,
 	}
 	if j.Deliveries >= 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -53,15 +54,7 @@ type queueJSON struct {
 	Partitions  []queuePartitionJSON `json:"partitions,omitzero"`
 }
 
-type queueCountsJSON struct {
-	Waiting  int64         `json:"waiting"`
-	Locked   int64         `json:"locked"`
-	Delayed  int64         `json:"delayed"`
-	Dead     int64         `json:"dead"`
-	Expired  int64         `json:"expired"`
-	OldestMs int64         `json:"oldest_ms"`
-	Blocked  queue.Blocked `json:"blocked,omitempty"`
-}
+type queueCountsJSON = client.QueueCounts
 
 // queuePartitionJSON is schema QueuePartition.
 type queuePartitionJSON struct {
@@ -143,7 +136,7 @@ func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {
 		return
 	}
 	out.queueCountsJSON = &queueCountsJSON{
-		Waiting: p.Waiting, Locked: p.Locked, Delayed: p.Delayed, Dead: p.Dead, Expired: p.Expired, Blocked: p.Blocked,
+		Waiting: p.Waiting, Locked: p.Locked, Delayed: p.Delayed, Dead: p.Dead, Expired: p.Expired, Blocked: string(p.Blocked),
 	}
 	if p.Oldest != 0 {
 		out.OldestMs = max(now-p.Oldest, 0)
@@ -156,7 +149,7 @@ func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {
 	q.Delayed += p.Delayed
 	q.Dead += p.Dead
 	q.Expired += p.Expired
-	q.OldestMs, q.Blocked = max(q.OldestMs, out.OldestMs), cmp.Or(q.Blocked, p.Blocked)
+	q.OldestMs, q.Blocked = max(q.OldestMs, out.OldestMs), cmp.Or(q.Blocked, out.Blocked)
 	q.Partitions = append(q.Partitions, out)
 }
 

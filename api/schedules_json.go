@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -123,37 +124,26 @@ func parseScheduleRecord(object []byte, limits recordjson.Limits) (*server.Sched
 
 // scheduleJSON is schema Schedule.
 type scheduleJSON struct {
-	Name       string              `json:"name"`
-	Cron       string              `json:"cron"`
-	Timezone   string              `json:"timezone"`
-	Topic      string              `json:"topic"`
-	Record     *scheduleRecordJSON `json:"record,omitempty"`
-	Missed     string              `json:"missed"`
-	Paused     bool                `json:"paused"`
-	Owner      string              `json:"owner,omitempty"`
-	NeedsOwner bool                `json:"needs_owner,omitempty"`
-	CreatedAt  time.Time           `json:"created_at"`
-	NextRuns   []time.Time         `json:"next_runs"`
-	LastRuns   []scheduleRunJSON   `json:"last_runs"`
-	Error      string              `json:"error,omitempty"`
-	ErrorSince time.Time           `json:"error_since,omitzero"`
+	Name       string               `json:"name"`
+	Cron       string               `json:"cron"`
+	Timezone   string               `json:"timezone"`
+	Topic      string               `json:"topic"`
+	Record     *scheduleRecordJSON  `json:"record,omitempty"`
+	Missed     string               `json:"missed"`
+	Paused     bool                 `json:"paused"`
+	Owner      string               `json:"owner,omitempty"`
+	NeedsOwner bool                 `json:"needs_owner,omitempty"`
+	CreatedAt  time.Time            `json:"created_at"`
+	NextRuns   []time.Time          `json:"next_runs"`
+	LastRuns   []client.ScheduleRun `json:"last_runs"`
+	Error      string               `json:"error,omitempty"`
+	ErrorSince time.Time            `json:"error_since,omitzero"`
 }
 
 // scheduleListJSON is schema ScheduleList.
 type scheduleListJSON struct {
 	Schedules     []scheduleJSON `json:"schedules"`
 	NextPageToken string         `json:"next_page_token,omitempty"`
-}
-
-// scheduleRunJSON is schema ScheduleRun.
-type scheduleRunJSON struct {
-	DueAt     time.Time `json:"due_at"`
-	WrittenAt time.Time `json:"written_at"`
-	Topic     string    `json:"topic"`
-	Partition int32     `json:"partition"`
-	Offset    int64     `json:"offset"`
-	Manual    bool      `json:"manual,omitempty"`
-	Skipped   int64     `json:"skipped,omitempty"`
 }
 
 // scheduleRecordJSON is schema ScheduleRecord in a response.
@@ -177,7 +167,7 @@ type scheduleHeaderJSON struct {
 func (s *Server) newScheduleJSON(sc *server.Schedule, status server.ScheduleStatus) scheduleJSON {
 	out := scheduleJSON{
 		Name: sc.Name, Cron: sc.Cron, Timezone: sc.Timezone, Topic: sc.Topic, Missed: sc.Missed, Paused: sc.Paused,
-		Owner: sc.Owner, CreatedAt: time.UnixMilli(sc.CreatedAt).UTC(), NextRuns: []time.Time{}, LastRuns: []scheduleRunJSON{},
+		Owner: sc.Owner, CreatedAt: time.UnixMilli(sc.CreatedAt).UTC(), NextRuns: []time.Time{}, LastRuns: []client.ScheduleRun{},
 		NeedsOwner: s.isLockedOut(&queue.Owner{Principal: sc.Owner, Login: queue.Login(sc.Login)}),
 	}
 	for _, due := range status.Next {
@@ -192,10 +182,10 @@ func (s *Server) newScheduleJSON(sc *server.Schedule, status server.ScheduleStat
 	return out
 }
 
-func newScheduleRunJSON(r server.ScheduleRun, zone *time.Location) scheduleRunJSON {
-	return scheduleRunJSON{
+func newScheduleRunJSON(r server.ScheduleRun, zone *time.Location) client.ScheduleRun {
+	return client.ScheduleRun{
 		DueAt: time.UnixMilli(r.Due).In(zone), WrittenAt: time.UnixMilli(r.Written).In(zone),
-		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Manual: r.Key != "", Skipped: r.Skipped,
+		JobID: client.JobID{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, Manual: r.Key != "", Skipped: r.Skipped,
 	}
 }
 

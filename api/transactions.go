@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -25,35 +26,8 @@ type Transactions interface {
 	Abort(ctx context.Context, id string) error
 }
 
-// transactionJSON is schema Transaction.
-type transactionJSON struct {
-	ID          string                     `json:"id"`
-	State       string                     `json:"state"`
-	ProducerID  int64                      `json:"producer_id"`
-	Epoch       int16                      `json:"producer_epoch"`
-	TimeoutMs   int64                      `json:"timeout_ms"`
-	Started     *int64                     `json:"started,omitempty"`
-	Changed     int64                      `json:"changed"`
-	Coordinator int32                      `json:"coordinator"`
-	Partitions  []transactionPartitionJSON `json:"partitions,omitempty"`
-	Request     *transactionStatusJSON     `json:"request,omitempty"`
-}
-
-type transactionPartitionJSON struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-}
-
-// transactionStatusJSON is schema TransactionStatus.
-type transactionStatusJSON struct {
-	State   string                  `json:"state"`
-	Changed int64                   `json:"changed"`
-	Owner   string                  `json:"owner,omitempty"`
-	Records []transactions.Location `json:"records,omitzero"`
-}
-
-func newTransactionStatusJSON(t *transactions.Told) (*transactionStatusJSON, error) {
-	out := &transactionStatusJSON{State: "in_progress", Changed: t.Changed, Owner: t.Owner}
+func newTransactionStatusJSON(t *transactions.Told) (*client.Request, error) {
+	out := &client.Request{State: "in_progress", Changed: t.Changed, Owner: t.Owner}
 	if t.Committed {
 		out.State = "committed"
 	}
@@ -65,13 +39,13 @@ func newTransactionStatusJSON(t *transactions.Told) (*transactionStatusJSON, err
 	return out, nil
 }
 
-func newTransactionJSON(d *transactions.Description) transactionJSON {
-	out := transactionJSON{
-		ID: d.ID, State: d.State.String(), ProducerID: d.Producer.ID, Epoch: d.Producer.Epoch,
+func newTransactionJSON(d *transactions.Description) client.Transaction {
+	out := client.Transaction{
+		ID: d.ID, State: d.State.String(), ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,
 		TimeoutMs: d.Timeout.Milliseconds(), Started: optional(d.Started), Changed: d.Changed, Coordinator: d.Coordinator,
 	}
 	for _, p := range d.Partitions {
-		out.Partitions = append(out.Partitions, transactionPartitionJSON{p.Topic, p.Partition})
+		out.Partitions = append(out.Partitions, client.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 	}
 	return out
 }
@@ -96,9 +70,9 @@ func (s *Server) getTransactions(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	page := struct {
-		Transactions []transactionJSON `json:"transactions"`
-		Next         *string           `json:"next_page_token,omitempty"`
-	}{make([]transactionJSON, len(list)), next}
+		Transactions []client.Transaction `json:"transactions"`
+		Next         *string              `json:"next_page_token,omitempty"`
+	}{make([]client.Transaction, len(list)), next}
 	for i := range list {
 		page.Transactions[i] = newTransactionJSON(&list[i])
 		if q.requests {
@@ -140,12 +114,12 @@ func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) error {
 	}
 	who, out := middleware.Identity(w), newTransactionJSON(&d)
 	hidden := func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) }
-	out.Partitions = slices.DeleteFunc(out.Partitions, func(p transactionPartitionJSON) bool { return hidden(p.Topic) })
+	out.Partitions = slices.DeleteFunc(out.Partitions, func(p client.TopicPartition) bool { return hidden(p.Topic) })
 	if d.Request != nil {
 		if out.Request, err = newTransactionStatusJSON(d.Request); err != nil {
 			return err
 		}
-		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p transactions.Location) bool { return hidden(p.Topic) })
+		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p client.RecordPlace) bool { return hidden(p.Topic) })
 		owner := d.Request.Owner
 		if isOwn(who, owner) && !seesAsOwner(who, owner) && len(out.Partitions)+len(out.Request.Records) == 0 {
 			if err := s.authz.Require(who, auth.Describe, aTransactionalID(d.ID)); err != nil {

@@ -93,7 +93,7 @@ var top = map[string][]string{
 	"server/sim":        {},
 	"server/client": {
 		"server/chronik", "test/realrun", "test/failover", "server/backup", "server/internal/backup/continuous",
-		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync", "server/internal/apply/...",
+		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync", "server/internal/apply/...", "api",
 	},
 	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore", "server/internal/backup/verifier"},
 	"server/loadgen": {"server/chronik"},
