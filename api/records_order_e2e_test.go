@@ -66,6 +66,43 @@ func TestOrder(t *testing.T) {
 	}
 }
 
+// A key's records have the same order as among all records, although the key index omits the others.
+func TestOrderOfAKey(t *testing.T) {
+	n := servertest.Start(t)
+	for _, partitions := range []int{2, 257} {
+		topic := fmt.Sprint("t", partitions)
+		path := "/v1/topics/" + topic + "/records?"
+		create(t, n, fmt.Sprintf(`{"name":%q,"partitions":%d,"configs":{"retention.ms":"-1"}}`, topic, partitions))
+		other := strings.Repeat("x", 10_000)
+		for _, r := range []struct {
+			partition, time int
+			key, value      string
+		}{
+			{0, 100, "other", other}, {0, 55, "other", other}, {0, 10, "k", "a1"}, {0, 500, "other", other}, {0, 20, "k", "a2"},
+			{1, 50, "k", "b1"}, {1, 60, "k", "b2"}, {1, 300, "k", "b3"}, {1, 600, "k", "b4"},
+		} {
+			query := fmt.Sprintf("partition=%d&timestamp=%d&key=%s", r.partition, 1797465600000+r.time, r.key)
+			call(t, n, "POST "+path+query, []byte(r.value)).want(http.StatusCreated)
+		}
+		for start, want := range map[string]string{
+			"from=earliest": "b1 b2 a1 b3 a2 b4",
+			"tail=4":        "b1 a1 b2 b3 a2 b4", // the first record is not part of this read
+		} {
+			for limit := 1; limit <= 6; limit++ {
+				query := fmt.Sprintf("%sorder=time&key=k&%s&limit=%d", path, start, limit)
+				records, _ := all(t, n, query, func(pg searched) {
+					if pg.Search.Bytes >= int64(len(other)) {
+						t.Errorf("%s scans %d bytes, which include another key's record", query, pg.Search.Bytes)
+					}
+				})
+				if got := strings.Join(values(records), " "); got != want {
+					t.Errorf("%s: %s, want %s", query, got, want)
+				}
+			}
+		}
+	}
+}
+
 // The past by time, then what comes as it comes.
 func TestOrderThenLive(t *testing.T) {
 	n := servertest.Start(t)

@@ -324,10 +324,8 @@ func (m *logModel) compare(target string, got []wire, want []*modelRecord, order
 // checkRead reads in a random format.
 func (m *logModel) checkRead(q *modelQuery) {
 	want, target := m.selectRecords(q), q.url()
-	// Without a mark, a late record is ranked by the records that were read with it. Those are not all earlier ones
-	// for newest, nor for a key, whose index skips other keys' records. With a mark, those before a key's tail count too.
-	ordered := q.partition >= 0 || q.order != "" && m.sorted || q.order == "time" && q.key == "" ||
-		m.wide(q) && (q.key == "" || q.tail < 0 || q.order == "newest")
+	// Without a mark, newest ranks a late record by the records that were read with it.
+	ordered := m.wide(q) || q.partition >= 0 || q.order == "time" || q.order == "newest" && m.sorted
 	limit := fmt.Sprint("&limit=", 1+len(want)/8+m.rng.IntN(len(want)/2+1))
 	var got []wire
 	switch dice := m.rng.IntN(8); {

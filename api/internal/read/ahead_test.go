@@ -20,6 +20,7 @@ import (
 type distantBroker struct {
 	*pagedBroker
 	keys       int64
+	lookups    int    // by time
 	afterReads func() // runs once, after the first ReadRemote
 }
 
@@ -51,7 +52,12 @@ func (b *distantBroker) KeyOffsets(_ context.Context, topic string, p int32, _ i
 // RecordForTime relies on the timestamp 1 of all records.
 func (b *distantBroker) RecordForTime(_ context.Context, topic string, p int32, q server.TimeQuery) (int64, int64, bool, error) {
 	b.calls++
+	b.lookups++
 	return q.From, 1, q.Timestamp <= 1 && q.From < b.log(topic, p).offsets.HighWatermark, nil
+}
+
+func (b *distantBroker) ChoosePartition(context.Context, server.Topic, []byte, string) (int32, error) {
+	return 0, nil
 }
 
 // combiningBroker adds the calls that serve many partitions.
@@ -129,6 +135,47 @@ func (b *distantBroker) pages(e *Engine, opts Options, n int) (got transcript) {
 		r.Close()
 	}
 	return got
+}
+
+// writeIndexed appends a record with the key "0" as the key index may return it: after an empty batch for other keys' records.
+func (b *distantBroker) writeIndexed(p int32) {
+	l := b.log("a", p)
+	l.batches = append(l.batches, record.AppendHole(nil, l.offsets.LogEnd, l.offsets.LogEnd+5, -1))
+	l.offsets.LogEnd, b.keys = l.offsets.LogEnd+5, 1
+	b.writeKeys(p, 1)
+}
+
+func keyByTime(limit int64) Options {
+	opts := mergeOptions(OldestFirst, limit)
+	opts.Query.HasKey, opts.Query.Key = true, []byte("0")
+	return opts
+}
+
+// Ranking a key's records takes lookups by time, which a key in one partition does not need.
+func TestKeyInOnePartitionTakesNoLookups(t *testing.T) {
+	b := newDistantBroker(t, 3)
+	b.writeIndexed(0)
+	b.writeIndexed(0)
+	if got := b.pages(b.engineOf(b), keyByTime(10), 1); !slices.Equal(got[:len(got)-1], transcript{"0/5", "0/11"}) || b.lookups > 0 {
+		t.Errorf("%q after %d lookups by time", got, b.lookups)
+	}
+}
+
+// The next page ranks from its cursor, so that must not pass omitted records before the merge does.
+func TestCursorOfAKeysTailStaysBeforeOmittedRecords(t *testing.T) {
+	b := newDistantBroker(t, 2)
+	b.writeIndexed(0)
+	b.writeIndexed(1)
+	opts := keyByTime(1)
+	opts.Tail = 6
+	got := b.pages(b.engineOf(b), opts, 1)
+	at, err := parseCursor(got[len(got)-1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if next, _ := at.offsetOf(&partitionState{topicState: &topicState{topic: b.topics[0]}, partition: 1}); got[0] != "0/5" || next != 0 {
+		t.Errorf("after %s, partition 1 continues at offset %d, want 0", got[0], next)
+	}
 }
 
 type readMode struct {

@@ -177,7 +177,7 @@ func wideCursorOf(numbers []uint64, o Order) *wideCursor {
 
 // seekWide creates or restores the wideCursor, and moves the partitions to what it records.
 func (r *Reader) seekWide(at *cursor) {
-	tailed := r.opts.Tail >= 0 || r.opts.Latest
+	tailed := r.opts.startsAtTail()
 	switch {
 	case at != nil && at.extra != nil:
 		r.wide = wideCursorOf(at.extra, at.order)

@@ -202,3 +202,6 @@ func DefaultOptions() Options {
 
 // Searches reports whether the read filters records. A key listing does.
 func (o *Options) Searches() bool { return o.Query.HasKey || o.Query.Where != nil || o.Keys }
+
+// startsAtTail reports whether the start of the read depends on the end of the log.
+func (o *Options) startsAtTail() bool { return o.Tail >= 0 || o.Latest }

@@ -27,6 +27,7 @@ type forwardIterator struct {
 	// unranked means that highest does not cover the records before the position yet. A
 	// timePosition without offsets needs the same ranks on every page, wherever that begins.
 	unranked bool
+	rankedTo int64          // in a read by key, highest covers the records of the read before this offset
 	skipped  *record.Header // of the next batch, if the search has ruled it out
 }
 
@@ -63,6 +64,9 @@ func newForwardIterator(m *merge, ps *partitionState, fetchBytes int, parked mer
 	}
 	it := &forwardIterator{m: m, ps: ps, fetchBytes: fetchBytes, highest: record.NoTimestamp}
 	it.unranked = r.wide != nil && len(r.wide.tail.sums) > 0
+	if r.opts.startsAtTail() {
+		it.rankedTo = ps.next
+	}
 	if r.timePos != nil && r.timePos.partition == ps.partition {
 		it.highest = r.timePos.time
 	}
@@ -97,14 +101,43 @@ func (it *forwardIterator) find(ctx context.Context) (findResult, error) {
 	if !found || err != nil {
 		return atEnd, err
 	}
-	if _, byKey := it.m.r.indexedKey(); byKey && it.m.r.timePos != nil && !it.records.empty() && it.records.offset() > from {
-		it.highest, err = it.m.r.highestBefore(ctx, it.ps, it.records.offset(), it.highest) // the index has skipped other keys' records
+	if _, byKey := it.m.r.indexedKey(); byKey && len(it.m.heap) > 1 { // the last partition needs no ranks
+		return it.rankOmitted(ctx, from)
 	}
-	if it.unranked && err == nil {
-		it.highest, err = it.m.r.highestBefore(ctx, it.ps, it.ps.next, it.highest)
+	if it.unranked {
+		it.highest, err = it.m.r.highestBefore(ctx, it.ps, 0, it.ps.next, it.highest)
 		it.unranked = false
 	}
 	return ready, err
+}
+
+// rankOmitted raises the rank to that of the records that the key index has omitted, so that a key's
+// records have the same order as in a read of all records. from is the position before the last seek.
+func (it *forwardIterator) rankOmitted(ctx context.Context, from int64) (result findResult, err error) {
+	m, ps := it.m, it.ps
+	// The time index ranks from the log start, which gives the same result on every page. Records before a
+	// tail must not count, so that read ranks from its position, and its cursor stays before the omitted records.
+	var since int64
+	if m.r.opts.startsAtTail() {
+		back := max(ps.next-max(from, ps.offsets.LogStart), 0)
+		since, ps.next, m.r.search.offsets = it.rankedTo, ps.next-back, m.r.search.offsets-back
+	}
+	var end, fetched int64
+	if it.skipped != nil {
+		end, fetched = it.skipped.NextOffset(), int64(it.skipped.Count)
+	} else {
+		end, fetched = it.records.offset()+1, 1
+	}
+	if end-it.rankedTo > fetched {
+		if it.highest > m.ranks[m.heap[0]] { // the other partitions may end first, which saves the lookup
+			return bounded, nil
+		}
+		if it.highest, err = m.r.highestBefore(ctx, ps, since, end, it.highest); err != nil {
+			return atEnd, err
+		}
+	}
+	it.rankedTo = end
+	return ready, nil
 }
 
 func (it *forwardIterator) seek(ctx context.Context) (found bool, err error) {

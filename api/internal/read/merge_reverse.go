@@ -177,7 +177,7 @@ func (it *reverseIterator) open(ctx context.Context) (deferred bool, err error) 
 	case it.records.empty():
 		it.leave()
 	case b.loose:
-		before, err := it.m.r.highestBefore(ctx, ps, b.h.BaseOffset, oldest)
+		before, err := it.m.r.highestBefore(ctx, ps, 0, b.h.BaseOffset, oldest)
 		if err != nil {
 			it.records.clear()
 			return false, err

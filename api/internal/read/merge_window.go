@@ -211,7 +211,7 @@ func (it *reverseIterator) rankWindow(ctx context.Context) (err error) {
 			continue
 		}
 		if !known {
-			if b.before, err = it.m.r.highestBefore(ctx, it.ps, b.h.BaseOffset, b.highest); err != nil {
+			if b.before, err = it.m.r.highestBefore(ctx, it.ps, 0, b.h.BaseOffset, b.highest); err != nil {
 				return err
 			}
 			b.loose, known = b.before == b.highest, true

@@ -84,7 +84,7 @@ func TestHighestBeforeTakesFewLookups(t *testing.T) {
 	} {
 		log := &timeList{times: tt.times}
 		r, last := &Reader{engine: &Engine{Broker: Extend(log)}}, len(tt.times)-1
-		got, err := r.highestBefore(t.Context(), &partitionState{topicState: &topicState{}}, int64(last), tt.times[last])
+		got, err := r.highestBefore(t.Context(), &partitionState{topicState: &topicState{}}, 0, int64(last), tt.times[last])
 		if want := slices.Max(tt.times); err != nil || got != want || log.lookups > tt.most {
 			t.Errorf("%s: %d, %v after %d lookups; want %d after at most %d", tt.name, got, err, log.lookups, want, tt.most)
 		}

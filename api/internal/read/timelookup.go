@@ -50,9 +50,9 @@ func (r *Reader) offsetAtTime(ctx context.Context, ps *partitionState, ts int64)
 	return offset, err
 }
 
-// highestBefore is the highest timestamp of a partition's records before an offset, or
+// highestBefore is the highest timestamp of a partition's records from the offset from and before offset, or
 // atLeast if that is higher. A log in time order takes one lookup.
-func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, offset, atLeast int64) (int64, error) {
+func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, from, offset, atLeast int64) (int64, error) {
 	// The result is in [low, high]. The step doubles until a lookup finds nothing; then the range is halved.
 	// Timestamps are sparse, so after each such lookup the next one tests whether low is the result.
 	low, high := max(atLeast, record.NoTimestamp), int64(math.MaxInt64)
@@ -66,7 +66,7 @@ func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, offset, 
 			high, test = probe-1, true
 			continue
 		}
-		q := server.TimeQuery{Timestamp: probe, Before: offset, Isolation: r.opts.Isolation, Known: r.knownOffsets(ps)}
+		q := server.TimeQuery{Timestamp: probe, From: from, Before: offset, Isolation: r.opts.Isolation, Known: r.knownOffsets(ps)}
 		first, ts, ok, err := r.engine.recordForTime(ctx, ps.topic.Name, ps.partition, q)
 		switch {
 		case err != nil:
