@@ -4,41 +4,42 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/queue"
 )
 
 // auditedSetting is a setting's value, and what the audit log shows of it.
-type auditedSetting struct{ name, value, shown string }
+type auditedSetting struct {
+	name         string
+	value, shown any
+}
 
-// describeQueueChange returns the audit log's text for a change, or "" if the settings are equal.
-// before is nil for a new queue.
-func describeQueueChange(name string, before, after *queue.Settings) string {
+// describeChange returns the audit log's text for a change of a queue or a schedule, or "" if the settings are equal.
+// before is nil for a new one.
+func describeChange[T any](kind, name string, before, after *T, list func(*T) []auditedSetting) string {
 	verb := "alter"
 	if before == nil {
-		verb, before = "create", &queue.Settings{}
+		verb, before = "create", new(T)
 	}
 	var changed []string
-	old := auditedSettings(before)
-	for i, s := range auditedSettings(after) {
-		if s.value != old[i].value {
-			changed = append(changed, s.name+"="+s.shown)
+	old := list(before)
+	for i, s := range list(after) {
+		if !reflect.DeepEqual(s.value, old[i].value) {
+			changed = append(changed, fmt.Sprintf("%s=%v", s.name, s.shown))
 		}
 	}
 	if len(changed) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s queue %q: %s", verb, name, strings.Join(changed, " "))
+	return fmt.Sprintf("%s %s %q: %s", verb, kind, name, strings.Join(changed, " "))
 }
 
 // auditedSettings lists the same names for all settings. It shows no secret, and only the host of
 // a URL, because some endpoints have a token in the path or the query.
 func auditedSettings(s *queue.Settings) []auditedSetting {
-	plain := func(name string, value any) auditedSetting {
-		text := fmt.Sprint(value)
-		return auditedSetting{name, text, text}
-	}
+	plain := func(name string, value any) auditedSetting { return auditedSetting{name, value, value} }
 	concealed := func(name, value, shown string) auditedSetting {
 		if value == "" {
 			shown = "null"

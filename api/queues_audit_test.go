@@ -14,7 +14,7 @@ func TestAuditOfDeliveryControls(t *testing.T) {
 		Push: &queue.Push{Headers: &queue.PushHeaders{"X-Key": "new"}},
 	}
 	const want = `alter queue "q": push.headers=X-Key rate_limit=5/1m0s where="key == \"a\"\n|| true"`
-	if got := describeQueueChange("q", &before, &after); got != want {
+	if got := describeChange("queue", "q", &before, &after, auditedSettings); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -142,7 +142,7 @@ func (s *Server) configureQueue(
 		q, created, err = s.queues.Configure(ctx, name, attempt)
 		return err
 	})
-	if detail := describeQueueChange(name, before, &after); detail != "" {
+	if detail := describeChange("queue", name, before, &after, auditedSettings); detail != "" {
 		s.authz.RecordChange(ctx, who, detail, err)
 	}
 	return q, created, err

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"reflect"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
@@ -73,7 +72,7 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 			if c.ValidateOnly {
 				return cmp.Or(err, errValidated)
 			}
-			audited = describeScheduleChange(before, next)
+			audited = describeChange("schedule", next.Name, before, next, auditedSchedule)
 			return err
 		},
 	})
@@ -186,29 +185,15 @@ func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *s
 	return err
 }
 
-// describeScheduleChange returns the audit log's text for a change, or "" if there is none. It omits the
-// record's content. before is nil for a new schedule.
-func describeScheduleChange(before, after *server.Schedule) string {
-	verb := "alter"
-	if before == nil {
-		verb, before = "create", &server.Schedule{}
+// auditedSchedule lists a schedule's settings for the audit log. It does not show the record's content.
+func auditedSchedule(sc *server.Schedule) []auditedSetting {
+	return []auditedSetting{
+		{"cron", sc.Cron, fmt.Sprintf("%q", sc.Cron)},
+		{"timezone", sc.Timezone, sc.Timezone},
+		{"topic", sc.Topic, sc.Topic},
+		{"record", sc.Record, "(set)"},
+		{"missed", sc.Missed, sc.Missed},
+		{"paused", sc.Paused, sc.Paused},
+		{"owner", fmt.Sprintln(sc.Owner, sc.Login.UserCreated, sc.Login.Token), sc.Owner},
 	}
-	var changed []string
-	note := func(name string, old, value, shown any) {
-		if !reflect.DeepEqual(old, value) {
-			changed = append(changed, fmt.Sprintf("%s=%v", name, shown))
-		}
-	}
-	note("cron", before.Cron, after.Cron, fmt.Sprintf("%q", after.Cron))
-	note("timezone", before.Timezone, after.Timezone, after.Timezone)
-	note("topic", before.Topic, after.Topic, after.Topic)
-	note("record", before.Record, after.Record, "(set)")
-	note("missed", before.Missed, after.Missed, after.Missed)
-	note("paused", before.Paused, after.Paused, after.Paused)
-	login := func(sc *server.Schedule) string { return fmt.Sprintln(sc.Owner, sc.Login.UserCreated, sc.Login.Token) }
-	note("owner", login(before), login(after), after.Owner)
-	if len(changed) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s schedule %q: %s", verb, after.Name, strings.Join(changed, " "))
 }
