@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
@@ -61,17 +60,8 @@ type mirrorPromoteJSON struct {
 }
 
 // withMirrors adapts the handler of a mirror route. name is the {mirror} of the path.
-func (s *Server) withMirrors(h func(w http.ResponseWriter, r *http.Request, name string) error) http.HandlerFunc {
-	return handle(func(w http.ResponseWriter, r *http.Request) error {
-		if s.mirrors == nil {
-			return problem.Errorf(problem.CodeNotFound, "this node does not serve mirrors")
-		}
-		name, err := request.PathParam(r, "mirror")
-		if err != nil {
-			return err
-		}
-		return h(w, r, name)
-	})
+func (s *Server) withMirrors(h namedHandler) http.HandlerFunc {
+	return withName("mirror", s.mirrors != nil, h)
 }
 
 // listMirrors implements GET /v1/mirrors.
@@ -132,11 +122,7 @@ func (s *Server) unfenceCluster(w http.ResponseWriter, r *http.Request) (err err
 	if mirrors, ok := s.mirrors.(unfencer); ok { // otherwise no standby can have set a fence
 		err = mirrors.Unfence(r.Context())
 	}
-	s.authz.RecordChange(r.Context(), middleware.Identity(w), "remove the fence of a standby", err)
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
-	}
-	return err
+	return s.finishDeletion(w, r, "remove the fence of a standby", err)
 }
 
 // auditedMirror describes stored settings. Of the credentials, it names only those that were sent.
@@ -166,11 +152,7 @@ func auditedMirror(s, sent *server.MirrorSettings) string {
 // deleteMirror implements DELETE /v1/mirrors/{mirror}.
 func (s *Server) deleteMirror(w http.ResponseWriter, r *http.Request, name string) error {
 	err := s.mirrors.Delete(r.Context(), name)
-	s.authz.RecordChange(r.Context(), middleware.Identity(w), fmt.Sprintf("delete mirror %q", name), err)
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
-	}
-	return err
+	return s.finishDeletion(w, r, fmt.Sprintf("delete mirror %q", name), err)
 }
 
 // pauseMirror implements POST /v1/mirrors/{mirror}/pause.

@@ -37,17 +37,8 @@ type Queues interface {
 }
 
 // withQueues adapts the handler of a queue route. name is the {queue} of the path, if there is one.
-func (s *Server) withQueues(h func(w http.ResponseWriter, r *http.Request, name string) error) http.HandlerFunc {
-	return handle(func(w http.ResponseWriter, r *http.Request) error {
-		if s.queues == nil {
-			return problem.Errorf(problem.CodeNotFound, "this node does not serve queues")
-		}
-		name, err := request.PathParam(r, "queue")
-		if err != nil {
-			return err
-		}
-		return h(w, r, name)
-	})
+func (s *Server) withQueues(h namedHandler) http.HandlerFunc {
+	return withName("queue", s.queues != nil, h)
 }
 
 // readableQueue returns a queue if the caller may read all of its topics. If the topics or
@@ -145,9 +136,5 @@ func (s *Server) describeChangedQueue(w http.ResponseWriter, r *http.Request, na
 // deleteQueue implements DELETE /v1/queues/{queue}.
 func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, name string) error {
 	err := s.queues.Delete(r.Context(), name)
-	s.authz.RecordChange(r.Context(), middleware.Identity(w), fmt.Sprintf("delete queue %q", name), err)
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
-	}
-	return err
+	return s.finishDeletion(w, r, fmt.Sprintf("delete queue %q", name), err)
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -283,4 +285,30 @@ func handle(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 			problem.Write(w, r, err)
 		}
 	}
+}
+
+// namedHandler handles a route of a queue, a schedule or a mirror.
+type namedHandler func(w http.ResponseWriter, r *http.Request, name string) error
+
+// withName adapts h, which gets the path parameter kind. served is false on a node that lacks such resources.
+func withName(kind string, served bool, h namedHandler) http.HandlerFunc {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		if !served {
+			return problem.Errorf(problem.CodeNotFound, "this node does not serve %ss", kind)
+		}
+		name, err := request.PathParam(r, kind)
+		if err != nil {
+			return err
+		}
+		return h(w, r, name)
+	})
+}
+
+// finishDeletion audits a deletion whose result is err, and responds if it has succeeded.
+func (s *Server) finishDeletion(w http.ResponseWriter, r *http.Request, detail string, err error) error {
+	s.authz.RecordChange(r.Context(), middleware.Identity(w), detail, err)
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
 }

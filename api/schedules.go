@@ -34,15 +34,8 @@ type Schedules interface {
 const maxScheduleName = 249
 
 // withSchedules adapts the handler of a route with {schedule} in its path.
-func (s *Server) withSchedules(h func(w http.ResponseWriter, r *http.Request, name string) error) http.HandlerFunc {
-	return handle(func(w http.ResponseWriter, r *http.Request) error {
-		if s.schedules == nil {
-			return problem.Errorf(problem.CodeNotFound, "this node does not serve schedules")
-		}
-		name, err := request.PathParam(r, "schedule")
-		if err != nil {
-			return err
-		}
+func (s *Server) withSchedules(h namedHandler) http.HandlerFunc {
+	return withName("schedule", s.schedules != nil, func(w http.ResponseWriter, r *http.Request, name string) error {
 		if !request.IsPlainText(name, maxScheduleName) || name == "." || name == ".." {
 			return problem.InvalidParameter("schedule", "expected a name of 1 to %d bytes of UTF-8 without control characters, other than . and .., got %s",
 				maxScheduleName, problem.Quote(name))
@@ -168,11 +161,7 @@ func revealIf(visible bool, err error) error {
 func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, name string) error {
 	who := middleware.Identity(w)
 	err := s.schedules.Delete(r.Context(), name, func(sc *server.Schedule) error { return s.requireScheduleTopic(who, auth.Write, sc) })
-	s.authz.RecordChange(r.Context(), who, fmt.Sprintf("delete schedule %q", name), err)
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
-	}
-	return err
+	return s.finishDeletion(w, r, fmt.Sprintf("delete schedule %q", name), err)
 }
 
 // runSchedule implements POST /v1/schedules/{schedule}/run.
