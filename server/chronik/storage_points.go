@@ -40,12 +40,7 @@ func storageStatus(ctx context.Context, api *client.Client) (s storestatus.Statu
 }
 
 // Run shows the status.
-func (c StorageStatusCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c StorageStatusCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	s, err := storageStatus(ctx, api)
 	if err != nil {
 		return err
@@ -139,12 +134,7 @@ Examples:
 }
 
 // Run creates a point and waits for it.
-func (c StorageBackupCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c StorageBackupCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	p, err := createPoint(ctx, api, newBackupProgress(streams.Err))
 	if err != nil {
 		return err

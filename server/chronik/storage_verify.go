@@ -33,12 +33,7 @@ Examples:
 }
 
 // Run starts a pass and waits for it.
-func (c StorageVerifyCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c StorageVerifyCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	var requested storestatus.RequestedPass
 	if err := api.Call(ctx, http.MethodPost, client.Path("storage", "verify"), nil, &requested); err != nil {
 		return err
