@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -296,17 +295,11 @@ func withoutGaps(gaps []backup.Gap, n int) string {
 	return text
 }
 
-// backupProgress shows how far a backup or restoration has come: at a terminal
-// in one line that changes, elsewhere in a line now and then.
-type backupProgress struct {
-	mu       sync.Mutex
-	out      io.Writer
-	terminal bool
-	shown    time.Time
-}
+// backupProgress shows how far a backup or restoration has come.
+type backupProgress struct{ *statusLine }
 
 func newBackupProgress(out io.Writer) *backupProgress {
-	return &backupProgress{out: out, terminal: isTerminal(out), shown: time.Now()}
+	return &backupProgress{newStatusLine(out, progressEvery)}
 }
 
 func (p *backupProgress) show(now backup.Progress) { p.showPartitions("", now) }
@@ -321,25 +314,4 @@ func (p *backupProgress) showPartitions(phase string, now backup.Progress) {
 
 func (p *backupProgress) showUpload(now backup.Progress) {
 	p.print(func() string { return fmt.Sprintf("uploading the remaining files: %.1f MB", float64(now.Bytes)/1e6) })
-}
-
-// print formats the line only when one is due, because progress is reported for every batch.
-func (p *backupProgress) print(line func() string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	every, form := drainLines, "%s\n"
-	if p.terminal {
-		every, form = progressEvery, "\r\x1b[K%s"
-	}
-	if time.Since(p.shown) < every {
-		return
-	}
-	p.shown = time.Now()
-	fmt.Fprintf(p.out, form, line())
-}
-
-func (p *backupProgress) clear() {
-	if p.terminal {
-		fmt.Fprint(p.out, "\r\x1b[K")
-	}
 }

@@ -210,13 +210,13 @@ func agreed(in io.Reader, out io.Writer) error {
 func (c ClusterDrainCmd) await(
 	ctx context.Context, api *client.Client, out io.Writer, n client.Node,
 ) (client.Node, error) {
-	shown := &drainProgress{out: out, terminal: isTerminal(out), shown: time.Now()}
+	shown, rest := newStatusLine(out, 0), drainProgress{}
 	defer shown.clear()
 	tick := time.NewTicker(drainEvery)
 	defer tick.Stop()
 	for !c.done(n) {
-		left := shown.left(time.Now(), n.BytesLeft)
-		shown.show(c.report(n) + left)
+		left := rest.left(time.Now(), n.BytesLeft)
+		shown.print(func() string { return c.report(n) + left })
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -233,33 +233,11 @@ func (c ClusterDrainCmd) await(
 	return n, nil
 }
 
-// drainProgress shows how a draining goes on.
+// drainProgress estimates the rest of a draining.
 type drainProgress struct {
-	out      io.Writer
-	terminal bool
-	shown    time.Time
 	// began is when first bytes were left; the rate since tells when none is.
 	began time.Time
 	first int64
-}
-
-// drainLines is how often a line is written where it can't be changed.
-const drainLines = 5 * time.Second
-
-func (p *drainProgress) show(line string) {
-	switch {
-	case p.terminal:
-		fmt.Fprintf(p.out, "\r\x1b[K%s", line)
-	case time.Since(p.shown) >= drainLines:
-		p.shown = time.Now()
-		fmt.Fprintln(p.out, line)
-	}
-}
-
-func (p *drainProgress) clear() {
-	if p.terminal {
-		fmt.Fprint(p.out, "\r\x1b[K")
-	}
 }
 
 // left tells how many bytes are to be copied and how long that will take, as

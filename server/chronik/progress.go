@@ -4,41 +4,63 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 )
 
-// progress tells a person at a terminal how far long work has come. Nothing is
-// written when stderr is no terminal.
-type progress struct {
-	out     io.Writer
-	unit    string
-	started time.Time
-	shown   time.Time
-	active  bool
+// statusLine shows how far long work has come: at a terminal in one line that changes, elsewhere in a line now and then.
+type statusLine struct {
+	mu       sync.Mutex
+	out      io.Writer
+	terminal bool
+	redraw   time.Duration // the least time between two changes at a terminal
+	shown    time.Time
 }
 
-// progressEvery is how often the line changes.
-const progressEvery = 200 * time.Millisecond
+const (
+	progressEvery = 200 * time.Millisecond // how often a line changes if the work reports every batch
+	newLineEvery  = 5 * time.Second        // how often a line is written where it can't be changed
+)
 
-func newProgress(streams Streams, unit string, quiet bool) *progress {
-	return &progress{
-		out: streams.Err, unit: unit, started: time.Now(), active: !quiet && isTerminal(streams.Err),
-	}
+func newStatusLine(out io.Writer, redraw time.Duration) *statusLine {
+	return &statusLine{out: out, terminal: isTerminal(out), redraw: redraw, shown: time.Now()}
 }
 
-// show rewrites the line, at most every progressEvery.
-func (p *progress) show(records, bytes int64) {
-	if !p.active || time.Since(p.shown) < progressEvery {
-		return
+// print formats the line only when one is due, because progress may be reported for every batch.
+func (s *statusLine) print(line func() string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	every, form := newLineEvery, "%s\n"
+	if s.terminal {
+		every, form = s.redraw, "\r\x1b[K%s"
 	}
-	p.shown = time.Now()
-	fmt.Fprintf(p.out, "\r\x1b[K%s", p.line(records, bytes))
+	if time.Since(s.shown) >= every {
+		s.shown = time.Now()
+		fmt.Fprintf(s.out, form, line())
+	}
 }
 
 // clear removes the line, before something else is written.
-func (p *progress) clear() {
-	if p.active {
-		fmt.Fprint(p.out, "\r\x1b[K")
+func (s *statusLine) clear() {
+	if s.terminal {
+		fmt.Fprint(s.out, "\r\x1b[K")
+	}
+}
+
+// progress is a statusLine that counts records. Nothing is written when stderr is no terminal.
+type progress struct {
+	statusLine
+	unit    string
+	started time.Time
+}
+
+func newProgress(streams Streams, unit string, quiet bool) *progress {
+	return &progress{statusLine{out: streams.Err, terminal: !quiet && isTerminal(streams.Err), redraw: progressEvery}, unit, time.Now()}
+}
+
+func (p *progress) show(records, bytes int64) {
+	if p.terminal {
+		p.print(func() string { return p.line(records, bytes) })
 	}
 }
 

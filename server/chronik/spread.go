@@ -145,7 +145,7 @@ func (c ClusterSpreadCmd) await(ctx context.Context, api *client.Client, out io.
 		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 	}
-	shown := &drainProgress{out: out, terminal: isTerminal(out), shown: time.Now()}
+	shown := newStatusLine(out, 0)
 	defer shown.clear()
 	retries := c.patience(api, out, false)
 	for pause := spreadFirstPause; ; pause = min(2*pause, spreadLastPause) {
@@ -160,7 +160,7 @@ func (c ClusterSpreadCmd) await(ctx context.Context, api *client.Client, out io.
 		if !status.Running {
 			return status, nil
 		}
-		shown.show("spreading: " + spreadProgress(status))
+		shown.print(func() string { return "spreading: " + spreadProgress(status) })
 		if !retry.Sleep(ctx, pause) {
 			return status, fmt.Errorf(`the spread continues until "chronik cluster spread --stop": %s: %w`,
 				spreadProgress(status), context.Cause(ctx))
