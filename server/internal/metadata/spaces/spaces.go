@@ -117,9 +117,12 @@ var table = []Space{
 	{
 		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
 		Additions: []Need{
-			{format.JobLimits, "queues with timeout_ms or max_age_ms", hasJobLimits},
-			{format.WebhookContentType, "queues with push.content_type", hasContentType},
-			{format.DeliveryControls, "queues with a filter, a rate limit or custom headers", hasDeliveryControls},
+			{format.JobLimits, "queues with timeout_ms or max_age_ms", hasField("settings.timeout", "settings.max_age")},
+			{format.WebhookContentType, "queues with push.content_type", hasField("settings.push.content_type")},
+			{
+				format.DeliveryControls, "queues with a filter, a rate limit or custom headers",
+				hasField("settings.where", "settings.rate_limit", "settings.push.headers"),
+			},
 		},
 		Secrets: &Secrets{
 			Noun: "queue", Kind: "webhook secrets", Destination: queueDestination, Path: []string{"settings", "push"},
@@ -129,7 +132,7 @@ var table = []Space{
 	{
 		Name: Mirrors, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied, defines: isMirrorName,
 		Additions: []Need{
-			{format.Standbys, "a standby", isStandby},
+			{format.Standbys, "a standby", hasField("settings.standby")},
 			{format.MirrorLogins, "mirrors that log in with OAUTHBEARER or AWS_MSK_IAM", hasTokenLogin},
 		},
 		Secrets: &Secrets{

@@ -2,23 +2,11 @@ package spaces
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
-
-// queueSettings is the part of a queue's definition that the table reads.
-type queueSettings struct {
-	Where     string
-	Timeout   int64
-	MaxAge    int64 `json:"max_age"`
-	RateLimit any   `json:"rate_limit"`
-	Push      struct {
-		URL         string
-		Headers     any
-		ContentType string `json:"content_type"`
-	}
-}
 
 // settingsOf decodes what it can, because a node does not use a definition that is only partly readable.
 func settingsOf[T any](value []byte) T {
@@ -27,23 +15,31 @@ func settingsOf[T any](value []byte) T {
 	return definition.Settings
 }
 
-// hasDeliveryControls reports whether a queue has a filter, a rate limit or custom headers.
-func hasDeliveryControls(_ string, value []byte) bool {
-	s := settingsOf[queueSettings](value)
-	return s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil
+// hasField returns a test of whether a JSON entry sets one of the paths, such as "settings.where".
+func hasField(paths ...string) func(key string, value []byte) bool {
+	return func(_ string, value []byte) bool {
+		var entry any
+		_ = json.Unmarshal(value, &entry) // a node does not use an entry that is not JSON
+		return slices.ContainsFunc(paths, func(path string) bool { return isSet(entry, strings.Split(path, ".")) })
+	}
 }
 
-func hasJobLimits(_ string, value []byte) bool {
-	s := settingsOf[queueSettings](value)
-	return s.Timeout != 0 || s.MaxAge != 0
-}
-
-func hasContentType(_ string, value []byte) bool {
-	return settingsOf[queueSettings](value).Push.ContentType != ""
+// isSet reports whether path leads to a value other than null, "", 0 or false. It ignores case, as a node's decoder does.
+func isSet(value any, path []string) bool {
+	if len(path) == 0 {
+		return value != nil && value != "" && value != 0.0 && value != false
+	}
+	object, _ := value.(map[string]any)
+	for name, field := range object {
+		if strings.EqualFold(name, path[0]) && isSet(field, path[1:]) {
+			return true
+		}
+	}
+	return false
 }
 
 func queueDestination(name string, value []byte) []byte {
-	return []byte(name + "\x00" + settingsOf[queueSettings](value).Push.URL)
+	return []byte(name + "\x00" + settingsOf[struct{ Push struct{ URL string } }](value).Push.URL)
 }
 
 // mirrorDestination lists the settings that decide who receives a mirror's credentials, and how they are protected.
@@ -83,5 +79,3 @@ func isNumberedSchema(key string, value []byte) bool {
 }
 
 func isCurrentOrigin(_ string, value []byte) bool { return format.IsBackedUp(value) }
-
-func isStandby(_ string, value []byte) bool { return settingsOf[struct{ Standby bool }](value).Standby }
