@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,11 +17,11 @@ import (
 
 // queueEntry omits the URL and the secrets of a webhook.
 func queueEntry(q client.Queue) manifest.Queue {
-	entry := manifest.Queue{Name: q.Name, Paused: q.Paused, Spec: client.QueueSpec{
-		Topics: q.Topics, From: q.From, LockMs: q.LockMs, TimeoutMs: q.TimeoutMs, MaxAgeMs: q.MaxAgeMs, MaxDeliveries: q.MaxDeliveries,
-		MaxLocked: q.MaxLocked, BackoffMs: q.BackoffMs, DeadLetterTopic: *cmp.Or(q.DeadLetterTopic, new("")), Ordering: q.Ordering,
-		Where: q.Where, RateLimit: q.RateLimit,
-	}}
+	entry := manifest.Queue{Name: q.Name, Paused: q.Paused}
+	// A response is also a valid request, so this copies every setting and cannot fail.
+	text, _ := json.Marshal(q)
+	_ = json.Unmarshal(text, &entry.Spec)
+	entry.Spec.Paused, entry.Spec.Push = nil, nil
 	if p := q.Push; p != nil {
 		entry.Push = &manifest.Push{
 			Concurrency: p.Concurrency, TimeoutMs: p.TimeoutMs, Decoded: p.Value == client.ValueDecoded,
