@@ -32,6 +32,7 @@ var runBy = map[string]string{
 	"test/bench":                     "bench bench-cluster bench-cloud bench-kafka bench-failover",
 	"test/browser":                   "browser browser-jaeger",
 	"test/chaos":                     "chaos upgrade test-root",
+	"test/clienttypes":               "test",
 	"test/coordinator":               "test",
 	"test/endurance":                 "test-long",
 	"test/failover":                  "bench-failover",
