@@ -28,6 +28,7 @@ type sample struct {
 
 	name     string // with that of its object, as in push.url
 	nullable bool
+	tooLarge int // just above its maximum, or 0 if it has none
 }
 
 const (
@@ -106,6 +107,9 @@ func samplesOf(t *testing.T, schema *openapi3.Schema, rows map[string]sample) (s
 	for i, name := range slices.Sorted(maps.Keys(properties)) {
 		s, property := rows[name], properties[name]
 		s.name, s.nullable = name, property.Type.Includes("null")
+		if property.Max != nil {
+			s.tooLarge = int(*property.Max) + 1
+		}
 		switch {
 		case s.skip != "":
 			continue

@@ -20,7 +20,7 @@ import (
 
 // settingPlaces names the code that handles the settings of one kind of resource, for the messages of TestEverySetting.
 type settingPlaces struct {
-	input, output, audit, client, flags, removal, describe, decode, export, plan string
+	input, check, output, audit, client, flags, removal, describe, decode, export, plan string
 
 	form, detail string // files in web/static
 }
@@ -48,6 +48,7 @@ func TestEverySetting(t *testing.T) {
 		samples := samplesOf(t, spec.Components.Schemas["QueueSettings"].Value, queueSamples(t, endpoint.URL))
 		settingsTest{api, "queue", samples, []string{"topics"}, settingPlaces{
 			input:    "queueSettingsJSON and settingsChange.apply in api/queues_settings.go",
+			check:    "Settings.Check in server/queue/settings_check.go",
 			output:   "type queueJSON and Server.queueJSON in api/queues_json.go",
 			audit:    "auditedSettings in api/queues_audit.go",
 			client:   "Queue and QueueSpec in server/client/queues.go",
@@ -64,6 +65,7 @@ func TestEverySetting(t *testing.T) {
 		samples := samplesOf(t, spec.Components.Schemas["ScheduleSettings"].Value, scheduleSamples())
 		settingsTest{api, "schedule", samples, []string{"cron", "topic", "record"}, settingPlaces{
 			input:    "scheduleSettingsJSON in api/schedules_json.go and scheduleChange.apply in api/schedules_configure.go",
+			check:    "normalize in server/internal/schedule/schedule.go",
 			output:   "scheduleJSON and newScheduleJSON in api/schedules_json.go",
 			audit:    "auditedSchedule in api/schedules_configure.go",
 			client:   "Schedule and ScheduleSpec in server/client/schedules.go",
@@ -93,6 +95,7 @@ const firstValue, secondValue = 0, 1
 func (st settingsTest) run(t *testing.T) {
 	t.Run("console", st.console)
 	if t.Run("api", st.requests) {
+		t.Run("range", st.ranges)
 		t.Run("audit", st.audit)
 		t.Run("flags", st.flags)
 		t.Run("describe", st.describe)
@@ -122,6 +125,20 @@ func (st settingsTest) requests(t *testing.T) {
 	}
 	st.send(t, http.MethodPatch, name, nulls)
 	st.expectReset(t, name, "a PATCH with null", st.in.input, func(s sample) bool { return s.nullable && !s.required })
+}
+
+func (st settingsTest) ranges(t *testing.T) {
+	for _, s := range st.samples {
+		if s.tooLarge == 0 {
+			continue
+		}
+		body := st.body(firstValue)
+		body.set(s.name, s.tooLarge)
+		err := st.api.Call(t.Context(), http.MethodPut, client.Path(st.kind+"s", "range"), body, nil)
+		if err == nil || !strings.Contains(err.Error(), s.name) {
+			t.Errorf("%s is %d, above its maximum, but the error is %v: see %s", s.name, s.tooLarge, err, st.in.check)
+		}
+	}
 }
 
 func (st settingsTest) audit(t *testing.T) {
