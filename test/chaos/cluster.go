@@ -3,10 +3,8 @@ package chaos
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 	"github.com/chroniklog/chronik/test/loopback"
 )
 
@@ -263,23 +262,10 @@ type Partition struct {
 
 // Get asks a node for a document.
 func (c *Cluster) Get(ctx context.Context, m *Member, path string, answer any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.URL+path, nil)
-	if err != nil {
-		return err
+	if err := httpcall.GetJSON(ctx, c.client, m.URL+path, answer); err != nil {
+		return fmt.Errorf("node %d: %w", m.ID, err)
 	}
-	resp, err := c.client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 16<<20))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("node %d: GET %s: %s: %s", m.ID, path, resp.Status, body)
-	}
-	return json.Unmarshal(body, answer)
+	return nil
 }
 
 // Status asks a node.

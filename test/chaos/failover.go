@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Victim is what the node that is killed was.
@@ -146,17 +147,7 @@ func (c *Cluster) produce(ctx context.Context, through *Member) error {
 var errUnknownOutcome = errors.New("outcome unknown")
 
 func (c *Cluster) post(ctx context.Context, url, kind, body string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", kind)
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	resp, text, err := httpcall.Do(http.DefaultClient, httpcall.New(ctx, "POST "+url, strings.NewReader(body), "Content-Type: "+kind))
 	switch {
 	case err != nil:
 		return err

@@ -1,14 +1,16 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 const (
@@ -148,10 +150,7 @@ func (c *linearClient) append(node string, expect int64) bool {
 	if expect != noExpect {
 		url += fmt.Sprintf("&expect_offset=%d", expect)
 	}
-	req, err := http.NewRequest(http.MethodPost, url, bytes.NewReader([]byte(call.value)))
-	if err != nil {
-		panic(err) // a URL of our own making
-	}
+	req := httpcall.New(context.Background(), "POST "+url, strings.NewReader(call.value))
 	var answer struct {
 		Offset  int64 `json:"offset"`
 		Current int64 `json:"current_offset"`
@@ -178,10 +177,7 @@ func (c *linearClient) append(node string, expect int64) bool {
 // a leader has the others confirm that it leads before it says so.
 func (c *linearClient) askTail(node string) {
 	url := fmt.Sprintf("%s/v1/topics/%s/partitions/%d/records?offset=%d", node, c.load.Topic, c.partition, beyondAll)
-	req, err := http.NewRequest(http.MethodGet, url, nil)
-	if err != nil {
-		panic(err)
-	}
+	req := httpcall.New(context.Background(), "GET "+url, nil)
 	var answer struct {
 		HighWatermark *int64 `json:"high_watermark"`
 	}

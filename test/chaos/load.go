@@ -5,13 +5,15 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Load drives clients against a node whose address changes with each restart.
@@ -102,11 +104,7 @@ type answered struct {
 // record posts one value to a node.
 func (l *Load) record(node, value string, p int32, idempotencyKey string) answered {
 	url := fmt.Sprintf("%s/v1/topics/%s/records?partition=%d", node, l.Topic, p)
-	req, err := http.NewRequest(http.MethodPost, url, bytes.NewReader([]byte(value)))
-	if err != nil {
-		panic(err) // a URL of our own making
-	}
-	req.Header.Set("Content-Type", "text/plain")
+	req := httpcall.New(context.Background(), "POST "+url, strings.NewReader(value), "Content-Type: text/plain")
 	if idempotencyKey != "" {
 		req.Header.Set("Idempotency-Key", idempotencyKey)
 	}
@@ -140,11 +138,7 @@ func (l *Load) batch(node, value string, p int32) bool {
 	if err != nil {
 		panic(err) // strings and numbers
 	}
-	req, err := http.NewRequest(http.MethodPost, node+"/v1/topics/"+l.Topic+"/batches", bytes.NewReader(raw))
-	if err != nil {
-		panic(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
+	req := httpcall.New(context.Background(), "POST "+node+"/v1/topics/"+l.Topic+"/batches", bytes.NewReader(raw), httpcall.JSON)
 	var answer struct {
 		Results []struct {
 			Partition int32  `json:"partition"`
@@ -210,12 +204,7 @@ func (l *Load) page(url string, p int32, offset int64, more string) (page, error
 // exchange sends a request and decodes the answer if its status is one of
 // those.
 func (l *Load) exchange(req *http.Request, answer any, statuses ...int) answered {
-	resp, err := l.client.Do(req)
-	if err != nil {
-		return answered{}
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 32<<20))
+	resp, body, err := httpcall.Do(l.client, req)
 	if err != nil {
 		return answered{}
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // mover is a member of the group that has one page of orders at a time.
@@ -145,10 +147,6 @@ func (o *Orders) note(t *transaction, took time.Duration, status int, code strin
 
 // post sends JSON to a node.
 func (o *Orders) post(ctx context.Context, attempt int, path string, body []byte, answer any, statuses ...int) answered {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, o.source.node(attempt)+path, bytes.NewReader(body))
-	if err != nil {
-		panic(err) // a URL of our own making
-	}
-	req.Header.Set("Content-Type", "application/json")
+	req := httpcall.New(ctx, "POST "+o.source.node(attempt)+path, bytes.NewReader(body), httpcall.JSON)
 	return o.source.exchange(req, answer, statuses...)
 }

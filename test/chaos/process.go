@@ -44,12 +44,10 @@
 package chaos
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,6 +56,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // Build compiles the chronik binary into dir and returns its name.
@@ -98,10 +98,8 @@ type Process struct {
 	URL     string        // of its HTTP listener
 	Startup time.Duration // from exec to ready
 
-	cmd  *exec.Cmd
-	log  logTail
-	done chan struct{} // closed when it has ended
-	err  error         // of Wait; read after done
+	run *proc.Process
+	log logTail
 }
 
 // Serve starts a node on the data directory and returns when it is ready.
@@ -116,8 +114,8 @@ func Serve(ctx context.Context, bin, dir string, args ...string) (*Process, erro
 	case p.URL = <-ready:
 		p.Startup = time.Since(begin)
 		return p, nil
-	case <-p.done:
-		return nil, fmt.Errorf("node ended before it was ready: %w\n%s", p.err, p.Log())
+	case <-p.Done():
+		return nil, fmt.Errorf("node ended before it was ready: %w\n%s", p.run.Err, p.Log())
 	case <-ctx.Done():
 		p.Kill()
 		return nil, fmt.Errorf("node was not ready in time: %w\n%s", ctx.Err(), p.Log())
@@ -134,77 +132,38 @@ func launch(bin, dir string, args ...string) (p *Process, ready <-chan string, e
 		}
 	}
 	args = append(args, given...)
-	p = &Process{cmd: exec.Command(bin, args...), done: make(chan struct{})}
+	p, cmd := &Process{log: logTail{ready: make(chan string, 1)}}, exec.Command(bin, args...)
 	// Eviction is off unless args has --evict-unhealthy-nodes, because repeated faults lead to probations of minutes.
 	// Older releases ignore the variable, but would reject a flag.
-	p.cmd.Env = append(p.cmd.Environ(), "CHRONIK_EVICT_UNHEALTHY_NODES=false")
-	stderr, err := p.cmd.StderrPipe()
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := p.cmd.Start(); err != nil {
-		return nil, nil, err
-	}
-	address := make(chan string, 1)
-	go func() {
-		defer close(p.done)
-		p.read(stderr, address)
-		p.err = p.cmd.Wait()
-	}()
-	return p, address, nil
-}
-
-// read keeps the log's tail and sends the address of the line "ready".
-func (p *Process) read(stderr io.Reader, ready chan<- string) {
-	lines := bufio.NewScanner(stderr)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		p.log.add(lines.Text())
-		var line struct {
-			Msg  string `json:"msg"`
-			HTTP string `json:"http"`
-		}
-		if json.Unmarshal(lines.Bytes(), &line) == nil && line.Msg == "ready" {
-			select {
-			case ready <- line.HTTP:
-			default:
-			}
-		}
-	}
+	cmd.Env, cmd.Stderr = append(cmd.Environ(), "CHRONIK_EVICT_UNHEALTHY_NODES=false"), &p.log
+	p.run, err = proc.Start(cmd, "")
+	return p, p.log.ready, err
 }
 
 // Kill is SIGKILL; it returns when the process is gone.
-func (p *Process) Kill() {
-	_ = p.cmd.Process.Signal(syscall.SIGKILL) // has ended already: nothing to kill
-	<-p.done
-}
+func (p *Process) Kill() { p.run.Kill() }
 
 // Stop is SIGTERM; the error tells of an exit code other than 0, or that the
 // process had to be killed when ctx ended.
 func (p *Process) Stop(ctx context.Context) error {
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		return errors.Join(err, p.err)
+	err := p.run.Stop(ctx)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w\n%s", err, p.Log())
 	}
-	select {
-	case <-p.done:
-		return p.err
-	case <-ctx.Done():
-		p.Kill()
-		return fmt.Errorf("stop: %w\n%s", ctx.Err(), p.Log())
-	}
+	return err
 }
 
 // Done is closed when the process has ended.
-func (p *Process) Done() <-chan struct{} { return p.done }
+func (p *Process) Done() <-chan struct{} { return p.run.Done }
 
 // PID is the process id.
-func (p *Process) PID() int { return p.cmd.Process.Pid }
+func (p *Process) PID() int { return p.run.PID() }
 
 // PID is the process id of a running node.
 func (m *Member) PID() int { return m.proc.PID() }
 
 // ExitCode is the process's, after Done; -1 when a signal ended it.
-func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
+func (p *Process) ExitCode() int { return p.run.Cmd.ProcessState.ExitCode() }
 
 // Log returns the last lines of the node's log.
 func (p *Process) Log() string { return p.log.String() }
@@ -224,7 +183,7 @@ func (p *Process) Logged(msg string, attributes ...string) (lines []string) {
 }
 
 // Signal sends SIGSTOP, SIGCONT and the like.
-func (p *Process) Signal(s syscall.Signal) error { return p.cmd.Process.Signal(s) }
+func (p *Process) Signal(s syscall.Signal) error { return p.run.Cmd.Process.Signal(s) }
 
 const (
 	keptLines  = 20000 // of a process's log
@@ -233,17 +192,34 @@ const (
 
 // logTail keeps the last lines of a log.
 type logTail struct {
+	ready   chan string // gets the HTTP address in the line "ready"
+	pending []byte      // an incomplete line
+
 	mu    sync.Mutex
 	lines []string
 }
 
-func (l *logTail) add(line string) {
+func (l *logTail) Write(text []byte) (int, error) {
+	for part := range bytes.Lines(text) {
+		if l.pending = append(l.pending, part...); bytes.HasSuffix(part, []byte("\n")) {
+			l.add(l.pending[:len(l.pending)-1])
+			l.pending = l.pending[:0]
+		}
+	}
+	return len(text), nil
+}
+
+func (l *logTail) add(line []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.lines) == keptLines {
 		l.lines = append(l.lines[:0], l.lines[1:]...)
 	}
-	l.lines = append(l.lines, line)
+	l.lines = append(l.lines, string(line))
+	var entry struct{ Msg, HTTP string }
+	if json.Unmarshal(line, &entry) == nil && entry.Msg == "ready" && len(l.ready) == 0 {
+		l.ready <- entry.HTTP
+	}
 }
 
 // String joins the lines.

@@ -1,14 +1,15 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Polite drives clients that repeat a request once at most, at another node,
@@ -47,13 +48,8 @@ func (p *Polite) write(ctx context.Context, w int) {
 			Offset    int64 `json:"offset"`
 			Duplicate bool  `json:"duplicate"`
 		}
-		ok := p.ask(w+n, &answer, func(node string) (*http.Request, error) {
-			req, err := http.NewRequest(http.MethodPost, node+path, bytes.NewReader([]byte(value)))
-			if err == nil {
-				req.Header.Set("Content-Type", "text/plain")
-				req.Header.Set("Idempotency-Key", value)
-			}
-			return req, err
+		ok := p.ask(w+n, &answer, func(node string) *http.Request {
+			return httpcall.New(context.Background(), "POST "+node+path, strings.NewReader(value), "Content-Type: text/plain", "Idempotency-Key: "+value)
 		})
 		if ok {
 			p.Load.History.acked(value, Place{answer.Partition, answer.Offset}, answer.Duplicate, true)
@@ -69,8 +65,8 @@ func (p *Polite) read(ctx context.Context, partition int32) {
 		path := fmt.Sprintf("/v1/topics/%s/partitions/%d/records?offset=%d&limit=1000&wait=200ms",
 			p.Load.Topic, partition, offset)
 		var answer page
-		ok := p.ask(n, &answer, func(node string) (*http.Request, error) {
-			return http.NewRequest(http.MethodGet, node+path, nil)
+		ok := p.ask(n, &answer, func(node string) *http.Request {
+			return httpcall.New(context.Background(), "GET "+node+path, nil)
 		})
 		if !ok {
 			pause(ctx)
@@ -85,7 +81,7 @@ func (p *Polite) read(ctx context.Context, partition int32) {
 
 // ask makes a request of the n-th node, and once more of the next if that is
 // allowed.
-func (p *Polite) ask(n int, answer any, request func(node string) (*http.Request, error)) bool {
+func (p *Polite) ask(n int, answer any, request func(node string) *http.Request) bool {
 	began := time.Now()
 	again, first := p.try(p.Load.node(n), answer, request)
 	var second error
@@ -111,19 +107,11 @@ func (p *Polite) ask(n int, answer any, request func(node string) (*http.Request
 }
 
 // try makes one attempt, and tells whether another one is allowed.
-func (p *Polite) try(node string, answer any, request func(string) (*http.Request, error)) (again bool, err error) {
-	req, err := request(node)
-	if err != nil {
-		return false, err
-	}
-	resp, err := p.Load.client.Do(req)
+func (p *Polite) try(node string, answer any, request func(string) *http.Request) (again bool, err error) {
+	req := request(node)
+	resp, body, err := httpcall.Do(p.Load.client, req)
 	if err != nil {
 		return true, err // both requests may be repeated: they read, or have a key
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 32<<20))
-	if err != nil {
-		return true, err
 	}
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return false, json.Unmarshal(body, answer)

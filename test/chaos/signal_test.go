@@ -30,7 +30,7 @@ func TestSignals(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMetric(t, node.URL, "chronik_http_requests_in_flight 2") // that one, and the scrape
-	if err := node.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := node.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	select {
@@ -38,7 +38,7 @@ func TestSignals(t *testing.T) {
 		t.Fatalf("the node did not wait for a request in progress:\n%s", node.Log())
 	case <-time.After(300 * time.Millisecond):
 	}
-	if err := node.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := node.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	select {

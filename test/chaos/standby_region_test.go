@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/internal/relay"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -26,7 +27,7 @@ const (
 type region struct {
 	*Cluster
 	t        *testing.T
-	links    []*relay // one for each member
+	links    []*relay.Relay // one for each member
 	ca       string
 	tls      *tls.Config
 	operator *client.App
@@ -62,8 +63,8 @@ func startRegion(t *testing.T, secretFile, endpoint string) *region {
 		r.Close()
 	})
 	for _, m := range r.Members {
-		link := startRelay(t, regionRoundTrip/2)
-		r.links, m.args = append(r.links, link), append(m.args, "--kafka-advertise", link.address)
+		link := startRelay(t, regionRoundTrip)
+		r.links, m.args = append(r.links, link), append(m.args, "--kafka-advertise", link.Address())
 	}
 	r.start()
 
@@ -89,14 +90,14 @@ func (r *region) address() string { return strings.TrimPrefix(r.Members[0].URL, 
 func (r *region) start() {
 	succeed(r.t, r.Start(r.t.Context()))
 	for i, link := range r.links {
-		link.route(r.Members[i].kafka)
+		link.Route(r.Members[i].kafka)
 	}
 }
 
 // cutOff keeps the other region from copying this one.
 func (r *region) cutOff() {
 	for _, link := range r.links {
-		link.cut()
+		link.Cut()
 	}
 }
 
@@ -113,7 +114,7 @@ func (r *region) follow(source *region, adopt bool) {
 		Standby: true, Adopt: adopt, SourceTLS: true, SourceCA: r.ca, SourceUser: "operator", SourcePassword: operatorPassword,
 	}
 	for _, link := range source.links {
-		settings.Source = append(settings.Source, link.address)
+		settings.Source = append(settings.Source, link.Address())
 	}
 	_, err := r.operator.Client().CreateMirror(r.t.Context(), standbyName, settings)
 	succeed(r.t, err)
@@ -172,4 +173,17 @@ func (r *region) uncopied(topic string) (records []*client.Record) {
 		return nil
 	}))
 	return records
+}
+
+// startRelay returns a relay that is cut.
+func startRelay(t *testing.T, roundTrip time.Duration) *relay.Relay {
+	t.Helper()
+	var link relay.Link
+	link.RoundTrip.Store(int64(roundTrip))
+	r, err := relay.Listen("127.0.0.1:0", "", &link, relay.GoTimer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Close)
+	return r
 }

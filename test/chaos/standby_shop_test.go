@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/internal/relay"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -26,7 +27,7 @@ const shopPartitions = 3
 // never restarted, and keeps one address, one token and one signed URL.
 type shop struct {
 	t        *testing.T
-	front    *relay // its address for Chronik
+	front    *relay.Relay // its address for Chronik
 	endpoint *httptest.Server
 	app      *client.App
 
@@ -75,8 +76,8 @@ func (s *shop) install(r *region) string {
 	}
 	token, err := admin.CreateToken(ctx, client.TokenSpec{Owner: "shop"})
 	succeed(t, err)
-	s.front.route(r.address())
-	s.app = connectApp(t, s.front.address, client.Options{TLS: r.tls, Credentials: client.Bearer(token.Token)})
+	s.front.Route(r.address())
+	s.app = connectApp(t, s.front.Address(), client.Options{TLS: r.tls, Credentials: client.Bearer(token.Token)})
 
 	for _, topic := range []string{"shop.orders", "shop.reports"} {
 		_, err = s.app.Topic(topic).Ensure(ctx, client.TopicSpec{Partitions: shopPartitions, ReplicationFactor: 3})

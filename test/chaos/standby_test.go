@@ -29,7 +29,7 @@ func TestStandbyKeepsApplicationRunning(t *testing.T) {
 
 	t.Log("planned switch")
 	west.promote(client.MirrorPromoteOptions{})
-	s.front.route(west.address())
+	s.front.Route(west.address())
 	next := s.trade(0)
 	east.follow(west, true)
 	if records := east.uncopied("shop.orders"); len(records) > 0 {
@@ -45,7 +45,7 @@ func TestStandbyKeepsApplicationRunning(t *testing.T) {
 	west.follow(east, true)
 	time.Sleep(time.Until(firstReport)) // At least one promotion must follow a run of the schedule.
 	west.promote(client.MirrorPromoteOptions{})
-	s.front.route(west.address())
+	s.front.Route(west.address())
 	s.trade(next)
 
 	s.stopOrders()
@@ -68,7 +68,7 @@ func failOver(s *shop, primary, standby *region, lagFrom int) outage {
 		}
 	}
 	o.recovered = len(s.snapshot())
-	s.front.route(standby.address())
+	s.front.Route(standby.address())
 	return o
 }
 

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Tail reads a whole topic, whose partitions have several leaders, as it is
@@ -77,12 +79,8 @@ func (t *Tail) Pages(ctx context.Context) {
 			url += "&cursor=" + cursor
 		}
 		t.Streams++
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			panic(err) // a URL of our own making
-		}
 		var page topicRecords
-		if !t.load.exchange(req, &page, http.StatusOK).acked {
+		if !t.load.exchange(httpcall.New(ctx, "GET "+url, nil), &page, http.StatusOK).acked {
 			pause(ctx)
 			continue
 		}
@@ -115,11 +113,7 @@ var errStream = errors.New("event stream")
 // resume from.
 func (t *Tail) stream(ctx context.Context, client *http.Client, node string, last *string) error {
 	url := node + "/v1/topics/" + t.load.Topic + "/records?from=earliest"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		panic(err)
-	}
-	req.Header.Set("Accept", "text/event-stream")
+	req := httpcall.New(ctx, "GET "+url, nil, "Accept: text/event-stream")
 	if *last != "" {
 		req.Header.Set("Last-Event-ID", *last)
 	}

@@ -3,11 +3,12 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // While a cluster is upgraded, the nodes that know transactions refuse them and say
@@ -47,19 +48,9 @@ func TestUpgradeToTransactions(t *testing.T) {
 // tryTransaction sends one that writes to a topic that nobody reads.
 func tryTransaction(ctx context.Context, t *testing.T, m *Member) (status int, said string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, m.URL+"/v1/transactions",
-		strings.NewReader(`{"id":"first","produce":[{"topic":"`+scrapsTopic+`","value":"first"}]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer http.DefaultClient.CloseIdleConnections()
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
+	body := strings.NewReader(`{"id":"first","produce":[{"topic":"` + scrapsTopic + `","value":"first"}]}`)
+	resp, text, err := httpcall.Do(http.DefaultClient, httpcall.New(ctx, "POST "+m.URL+"/v1/transactions", body, httpcall.JSON))
 	if err != nil {
 		t.Fatal(err)
 	}

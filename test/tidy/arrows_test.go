@@ -59,13 +59,13 @@ var arrows = []arrow{
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
 	{"server/node/systemd", nil},
-	{"test/tracedemo", []string{"test/loopback"}},
-	{"test/realrun", []string{"server/client", "storage/record", "test/loopback"}},
+	{"test/tracedemo", []string{"test/internal/httpcall", "test/internal/proc", "test/loopback"}},
+	{"test/realrun", []string{"server/client", "storage/record", "test/internal/httpcall", "test/internal/proc", "test/loopback"}},
 	{"test/jsontest", []string{"test/long"}},
 	{"test/servertest", []string{
 		"test/apispec", "test/jsontest", "test/loopback", "test/proof", "test/wait", "server/...", "api/...", "storage/...",
 	}},
-	{"test/...", []string{"test/loopback", "server/...", "api/...", "kafka/...", "raft/...", "storage/..."}},
+	{"test/...", []string{"test/internal/...", "test/loopback", "server/...", "api/...", "kafka/...", "raft/...", "storage/..."}},
 
 	// Paths of earlier releases.
 	{"server/servertest", []string{"test/servertest", "server/config", "storage/vfs"}},

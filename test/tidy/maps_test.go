@@ -38,7 +38,7 @@ var runBy = map[string]string{
 	"test/failover":                  "bench-failover",
 	"test/internal/skipcheck":        "check-full",
 	"test/realrun":                   "realrun",
-	"test/released":                  "test",
+	"test/released":                  "test behavior",
 	"test/released/apicheck":         "api-check",
 	"test/sdk":                       "sdk-scenarios",
 	"test/servertest":                "test test-long",
