@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 const (
@@ -56,10 +57,7 @@ func (c *client) close() {
 // call sends a request such as "GET /v1/cluster", and returns the body of a successful response.
 func (c *client) call(request, body string, headers ...string) ([]byte, error) {
 	method, path, _ := strings.Cut(request, " ")
-	req, err := http.NewRequestWithContext(c.ctx, method, c.url+path, strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
+	req := httpcall.New(c.ctx, method+" "+c.url+path, strings.NewReader(body))
 	req.SetBasicAuth(adminUser, adminPassword)
 	req.Header.Set("Content-Type", "text/plain")
 	if strings.HasPrefix(body, "{") {
@@ -68,13 +66,10 @@ func (c *client) call(request, body string, headers ...string) ([]byte, error) {
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
+	resp, text, err := httpcall.Do(c.http, req)
 	switch {
+	case resp == nil:
+		return nil, err
 	case resp.StatusCode == http.StatusTooManyRequests && strings.Contains(string(text), "--client-state-bytes"):
 		return nil, errFull
 	case resp.StatusCode >= 300:

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // BenchmarkMemory reports the peak resident memory of the largest of three nodes, while delayed jobs, idempotency
@@ -81,12 +82,9 @@ func (c *cluster) pauseReader(path string) {
 	c.must(req.Write(conn))
 }
 
-func (c *cluster) peakResidentKiB(pid int) (kib int) {
+func (c *cluster) peakResidentKiB(pid int) int {
 	c.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, peak, err := proc.Memory(pid)
 	c.must(err)
-	_, value, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(value, &kib)
-	c.must(err)
-	return kib
+	return int(peak >> 10)
 }

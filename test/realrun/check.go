@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // depth says how much of a log is read in every form.
@@ -139,23 +141,10 @@ func decoded(text, encoding string) ([]byte, error) {
 func (r *realrun) get(ctx context.Context, l *log, offset int, query, accept string) (*http.Response, error) {
 	url := fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d/records?offset=%d&end=%d&limit=%d%s", r.node.address, l.topic,
 		l.partition, offset, len(l.values), pageRecords, query)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
+	if accept == "" {
+		return httpcall.Get(ctx, r.node.http, url)
 	}
-	if accept != "" {
-		req.Header.Set("Accept", accept)
-	}
-	resp, err := r.node.http.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // the status is the error
-		resp.Body.Close()
-		return nil, fmt.Errorf("%s: %s: %s", url, resp.Status, text)
-	}
-	return resp, nil
+	return httpcall.Get(ctx, r.node.http, url, "Accept: "+accept)
 }
 
 func (r *realrun) checkJSON(ctx context.Context, l *log) error {

@@ -89,7 +89,7 @@ func (r *realrun) run(ctx context.Context) error {
 	} {
 		r.report.title("%s", step.name)
 		if err := step.run(ctx); err != nil {
-			return fmt.Errorf("%s: %w\n%s", step.name, err, r.node.tail())
+			return fmt.Errorf("%s: %w\n%s", step.name, err, r.node.process.Tail())
 		}
 	}
 	return r.report.end(r.node, r.in)

@@ -3,7 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // report prints what happens.
@@ -27,11 +30,12 @@ func (r *report) step(what string, records int, bytes int64, took time.Duration)
 func (r *report) note(format string, args ...any) { fmt.Fprintf(r.out, "  "+format+"\n", args...) }
 
 func (r *report) end(n *node, in input) error {
-	now, peak := n.memory()
-	all, logs, values := n.diskBytes(""), n.diskBytes("logs/logs"), in.fileBytes+2*in.lineBytes
+	all, logs, values := proc.DiskBytes(n.data()), proc.DiskBytes(filepath.Join(n.data(), "logs/logs")), in.fileBytes+2*in.lineBytes
 	r.title("%s of values take %s on disk as logs (%.2f×), %s with journal and metadata, which do not grow with them",
 		size(values), size(logs), float64(logs)/float64(values), size(all))
-	r.note("node: %s resident, %s at its peak", now, peak)
+	if now, peak, err := proc.Memory(n.process.PID()); err == nil {
+		r.note("node: %s resident, %s at its peak", size(now), size(peak))
+	}
 	r.title("every byte came back; %.0f s in all", time.Since(r.began).Seconds())
 	return nil
 }

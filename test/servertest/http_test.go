@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // answer is a response read to its end.
@@ -20,35 +21,25 @@ type answer struct {
 func call(t testing.TB, n *Node, what, body string, header ...string) answer {
 	t.Helper()
 	method, path, _ := strings.Cut(what, " ")
-	req, err := http.NewRequestWithContext(t.Context(), method, n.URL+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	ctx, lines := t.Context(), []string(nil)
 	for _, h := range header {
-		if h == wrong {
-			req = req.WithContext(Bad(req.Context()))
-			continue
+		switch h {
+		case wrong:
+			ctx = Bad(ctx)
+		case verbatim:
+			ctx = Verbatim(ctx)
+		default:
+			lines = append(lines, h)
 		}
-		if h == verbatim {
-			req = req.WithContext(Verbatim(req.Context()))
-			continue
-		}
-		name, value, _ := strings.Cut(h, ": ")
-		req.Header.Add(name, value)
 	}
-	resp, err := n.Client.Do(req)
+	resp, raw, err := httpcall.Do(n.Client, httpcall.New(ctx, method+" "+n.URL+path, strings.NewReader(body), lines...))
 	if err != nil {
-		t.Fatalf("%s %s: %v", method, path, err)
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatalf("%s %s: %v", method, path, err)
+		t.Fatalf("%s: %v", what, err)
 	}
 	return answer{resp, raw}
 }
 
-const jsonType = "Content-Type: application/json"
+const jsonType = httpcall.JSON
 
 // wrong stands among the headers of a request that breaks the description on
 // purpose.

@@ -6,16 +6,17 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
+	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/test/internal/httpcall"
+	"github.com/chroniklog/chronik/test/internal/proc"
 	"github.com/chroniklog/chronik/test/loopback"
 )
 
@@ -38,9 +39,8 @@ type demo struct {
 
 // process is a node that runs.
 type process struct {
-	http  string
-	cmd   *exec.Cmd
-	ended chan struct{}
+	*proc.Process
+	http string
 }
 
 // result is what a run has shown.
@@ -136,29 +136,14 @@ func (d *demo) ask(ctx context.Context, r request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
 	method, path, _ := strings.Cut(r.what, " ")
-	req, err := http.NewRequestWithContext(ctx, method, d.nodes[r.node-1].http+path, strings.NewReader(r.body))
-	if err != nil {
-		return nil, err
-	}
+	var headers []string
 	if r.body != "" {
-		req.Header.Set("Content-Type", "application/json")
+		headers = append(headers, httpcall.JSON)
 	}
 	if r.trace != "" { // as a client that traces would send it
-		req.Header.Set("Traceparent", "00-"+r.trace+"-"+newTrace()[:16]+"-01")
+		headers = append(headers, "Traceparent: 00-"+r.trace+"-"+newTrace()[:16]+"-01")
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTrace))
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		return nil, fmt.Errorf("%s: %s: %s", r.what, resp.Status, body)
-	}
-	return body, nil
+	return httpcall.Send(ctx, http.DefaultClient, method+" "+d.nodes[r.node-1].http+path, strings.NewReader(r.body), headers...)
 }
 
 func newTrace() string {
@@ -183,64 +168,27 @@ func (d *demo) start(ctx context.Context) error {
 			"--data-dir", filepath.Join(d.dir, fmt.Sprint(i+1)), "--push-allow", d.hook)
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+d.otlp, fmt.Sprint("OTEL_SERVICE_NAME=chronik-", i+1),
 			"OTEL_TRACES_SAMPLER=parentbased_traceidratio", fmt.Sprint("OTEL_TRACES_SAMPLER_ARG=", d.sampled), "OTEL_BSP_SCHEDULE_DELAY=100")
-		log, err := os.Create(d.log(i + 1))
+		p, err := proc.Start(cmd, filepath.Join(d.dir, fmt.Sprintf("node%d.log", i+1)))
 		if err != nil {
 			return err
 		}
-		cmd.Stdout, cmd.Stderr = log, log
-		err = cmd.Start()
-		_ = log.Close() // the child has its own
-		if err != nil {
-			return err
-		}
-		p := &process{http: "http://" + addrs[i], cmd: cmd, ended: make(chan struct{})}
-		go func() {
-			_ = cmd.Wait() // ended by a signal
-			close(p.ended)
-		}()
-		d.nodes = append(d.nodes, p)
+		d.nodes = append(d.nodes, &process{p, "http://" + addrs[i]})
 	}
-	for i := range d.nodes {
-		if err := d.ready(ctx, i+1); err != nil {
+	for _, p := range d.nodes {
+		if err := p.AwaitHTTP(ctx, readyWait, p.http+"/readyz"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *demo) log(node int) string { return filepath.Join(d.dir, fmt.Sprintf("node%d.log", node)) }
-
-func (d *demo) ready(ctx context.Context, node int) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWait)
-	defer cancel()
-	for {
-		_, err := d.ask(ctx, request{node: node, what: "GET /readyz"})
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(jaegerPause):
-			continue
-		case <-d.nodes[node-1].ended:
-		case <-ctx.Done():
-		}
-		said, _ := os.ReadFile(d.log(node))
-		return fmt.Errorf("node %d is not ready: %w\n%s", node, err, said)
-	}
-}
-
-// stop ends the nodes.
+// stop ends the nodes at the same time.
 func (d *demo) stop() {
+	ctx, cancel := context.WithTimeout(context.Background(), stopWait)
+	defer cancel()
+	var stopping sync.WaitGroup
 	for _, p := range d.nodes {
-		_ = p.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		stopping.Go(func() { _ = p.Stop(ctx) }) // it may have ended
 	}
-	late := time.After(stopWait)
-	for _, p := range d.nodes {
-		select {
-		case <-p.ended:
-		case <-late:
-			_ = p.cmd.Process.Kill()
-			<-p.ended
-		}
-	}
+	stopping.Wait()
 }

@@ -3,20 +3,19 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 const (
 	// jaegerWait is how long a trace may take to be whole, jaegerPause how long
 	// until Jaeger is asked again: it tells nobody of a span that arrives.
 	jaegerWait, jaegerPause = 30 * time.Second, 100 * time.Millisecond
-	maxTrace                = 16 << 20
 )
 
 // jaegerTrace is a trace as Jaeger's query API answers it.
@@ -164,26 +163,10 @@ func (d *demo) await(ctx context.Context, id string, whole func(*jaegerTrace) bo
 }
 
 func (d *demo) trace(ctx context.Context, id string) (*jaegerTrace, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.jaeger+"/api/traces/"+id, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTrace))
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %.200s", resp.Status, body)
-	}
 	var answer struct {
 		Data []jaegerTrace `json:"data"`
 	}
-	if err := json.Unmarshal(body, &answer); err != nil {
+	if err := httpcall.GetJSON(ctx, http.DefaultClient, d.jaeger+"/api/traces/"+id, &answer); err != nil {
 		return nil, err
 	}
 	if len(answer.Data) != 1 {

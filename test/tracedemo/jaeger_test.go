@@ -3,16 +3,17 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/test/internal/proc"
 	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -35,15 +36,15 @@ func startProcess(t *testing.T, env []string, name string, args ...string) {
 	var output bytes.Buffer
 	cmd := exec.Command(name, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), env...), &output, &output, time.Second
-	if err := cmd.Start(); err != nil {
+	p, err := proc.Start(cmd, "")
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		http.DefaultClient.CloseIdleConnections() // a server would wait for them
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		late := time.AfterFunc(stopWait, func() { _ = cmd.Process.Kill() })
-		_ = cmd.Wait() // it has ended by a signal
-		if !late.Stop() {
+		ctx, cancel := context.WithTimeout(context.Background(), stopWait)
+		defer cancel()
+		if errors.Is(p.Stop(ctx), context.DeadlineExceeded) {
 			t.Errorf("%s does not stop on SIGTERM", cmd)
 		}
 		if t.Failed() {

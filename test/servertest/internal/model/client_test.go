@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 const (
 	requestTimeout = 10 * time.Second
-	jsonType       = "Content-Type: application/json"
+	jsonType       = httpcall.JSON
 )
 
 var errNotSent = errors.New("not sent")
@@ -70,18 +72,11 @@ func (c *client) sendFrom(ctx context.Context, node int32, request string, body 
 	defer cancel()
 	res, sent := &response{request: request, node: node}, time.Now()
 	method, path, _ := strings.Cut(request, " ")
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.httpAddrs[node-1]+path, body)
-	if err != nil {
-		panic(err)
-	}
+	req := httpcall.New(ctx, method+" http://"+c.httpAddrs[node-1]+path, body, header...)
 	if sized, ok := body.(*io.LimitedReader); ok {
 		req.ContentLength = sized.N
 	}
 	req.GetBody = nil // or net/http would silently retry a request with an Idempotency-Key
-	for _, line := range header {
-		name, value, _ := strings.Cut(line, ": ")
-		req.Header.Set(name, value)
-	}
 	resp, err := c.transport.RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package main
-
-import "io/fs"
-
-// allocated is a file's size where the system does not tell more.
-func allocated(info fs.FileInfo) int64 { return info.Size() }
