@@ -10,6 +10,9 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
+	"github.com/chroniklog/chronik/test/loopback"
 )
 
 // accountsGoals judge what users, rights and TLS cost.
@@ -132,13 +135,9 @@ func (b *bench) startAccounts(ctx context.Context) (*accounts, error) {
 // startSecured starts a node that founds an enforced cluster, or the one that was
 // there, on its addresses.
 func (b *bench) startSecured(ctx context.Context) (*kafkaServer, error) {
-	host := loopback()
-	var addresses [3]string
-	for i := range addresses {
-		var err error
-		if addresses[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
+	addresses, err := loopback.New().Addresses(3)
+	if err != nil {
+		return nil, err
 	}
 	s := &kafkaServer{name: "secured", seeds: []string{addresses[2]}}
 	return s, b.runSecured(ctx, s, addresses[0], addresses[1])
@@ -170,24 +169,18 @@ func (a *accounts) call(ctx context.Context, what, user, password string, body, 
 		}
 	}
 	method, path, _ := strings.Cut(what, " ")
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+a.secured.nodes[0].address+path, bytes.NewReader(text))
-	if err != nil {
-		return err
-	}
+	req := httpcall.New(ctx, method+" http://"+a.secured.nodes[0].address+path, bytes.NewReader(text), httpcall.JSON)
 	req.SetBasicAuth(user, password)
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
+	resp, text, err := httpcall.Do(http.DefaultClient, req)
+	switch {
+	case err != nil:
 		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode >= 300 {
+	case resp.StatusCode >= 300:
 		return fmt.Errorf("%s: %s", what, resp.Status)
-	}
-	if out == nil {
+	case out == nil:
 		return nil
 	}
-	return json.NewDecoder(resp.Body).Decode(out)
+	return json.Unmarshal(text, out)
 }
 
 // user makes one, with a generated password unless one is chosen.

@@ -63,13 +63,13 @@ func (b *bench) runBefore(ctx context.Context, before string) error {
 		for i, c := range costs {
 			for turn := range nodes {
 				node := nodes[(round+turn)%2]
-				from := threadsCPU(node.pid())
+				from := threadsCPU(node.PID())
 				n, err := c.work(ctx, node.address, node.kafka)
 				if err != nil || n == 0 {
 					return fmt.Errorf("%s: %d records: %w", c.name, n, err)
 				}
 				if round >= 2 { // before, it warms up
-					node.spent[i] = append(node.spent[i], (threadsCPU(node.pid())-from)/float64(n))
+					node.spent[i] = append(node.spent[i], (threadsCPU(node.PID())-from)/float64(n))
 				}
 			}
 		}

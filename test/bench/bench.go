@@ -154,9 +154,9 @@ func (b *bench) ownCPU() float64 {
 	total := selfCPU()
 	for _, p := range b.servers {
 		select {
-		case <-p.ended:
+		case <-p.Done:
 		default:
-			total += processCPU(p.pid())
+			total += processCPU(p.PID())
 		}
 	}
 	return total
@@ -171,7 +171,7 @@ type servers struct {
 func (b *bench) startServers(ctx context.Context) (servers, error) {
 	var s servers
 	var err error
-	if s.noop, err = b.startNoop(ctx); err != nil {
+	if s.noop, err = b.startSelf(ctx, "noop", "-http"); err != nil {
 		return s, err
 	}
 	if s.narrow, err = b.startNode(ctx, "narrow"); err != nil {
@@ -189,7 +189,7 @@ func (b *bench) startServers(ctx context.Context) (servers, error) {
 	if s.redis, err = b.startRedis(ctx); err != nil {
 		return s, err
 	}
-	b.add("rss empty", float64(residentBytes(s.narrow.pid())))
+	b.add("rss empty", float64(residentBytes(s.narrow.PID())))
 	for _, topic := range []string{"w1", "w2", "w2small", "w4"} {
 		if err := createTopic(ctx, s.narrow.address, topic, 1); err != nil {
 			return s, err
@@ -227,7 +227,8 @@ func (b *bench) start(name, address, binary string, args ...string) (*process, e
 	return p, err
 }
 
-func (b *bench) startNoop(ctx context.Context) (*process, error) {
+// startSelf runs this program as the server of that name. flag is the one that takes its address.
+func (b *bench) startSelf(ctx context.Context, name, flag string) (*process, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -236,11 +237,11 @@ func (b *bench) startNoop(ctx context.Context) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.start("noop", address, self, "noop", "-http", address)
+	p, err := b.start(name, address, self, name, flag, address)
 	if err != nil {
 		return nil, err
 	}
-	return p, p.readyHTTP(ctx, "/")
+	return p, p.listening(ctx, address)
 }
 
 // startNode starts a node on the directory of that name; one that exists is
@@ -279,5 +280,5 @@ func (b *bench) startNats(ctx context.Context, name, interval string, environmen
 	if err != nil {
 		return nil, err
 	}
-	return p, p.ready(ctx, func() error { return dialable(address) })
+	return p, p.listening(ctx, address)
 }

@@ -219,7 +219,7 @@ func (c *cloudBench) startBuild(ctx context.Context, build build, profiled bool,
 	s.nodes = s.trio.nodes
 	s.kafka = &kafkaServer{name: build.name, seeds: s.trio.kafka, nodes: s.nodes}
 	for _, p := range s.nodes {
-		c.say("%s: process %d, http://%s", p.name, p.pid(), p.address)
+		c.say("%s: process %d, http://%s", p.name, p.PID(), p.address)
 		s.dirs = append(s.dirs, c.file("data-"+p.name))
 	}
 	// Until the journal reuses its files, it also fills new ones with zeros, which would take much of a short
@@ -264,7 +264,7 @@ func (c *cloudBench) startPeer(ctx context.Context, name string) (s *cloudCluste
 	}
 	var controllers int64
 	for i := range clusterSize {
-		controllers += s.profile.links[i].bytes.Load()
+		controllers += s.profile.links[i].Bytes.Load()
 	}
 	if controllers == 0 {
 		return nil, errors.New("the controllers' traffic does not pass the relay")
@@ -289,18 +289,18 @@ func (s *cloudCluster) usage(ctx context.Context) (u usage, err error) {
 				return u, err
 			}
 		}
-		if u.disk[i], err = writtenBytes(node.pid()); err != nil {
+		if u.disk[i], err = writtenBytes(node.PID()); err != nil {
 			return u, err
 		}
 		u.disk[i] += int64(owed)
-		u.servers += processCPU(node.pid())
+		u.servers += processCPU(node.PID())
 	}
 	if p := s.profile; p != nil {
 		for i := range p.disks {
 			u.syncs += p.disks[i].syncs.Load()
 		}
 		for i := range p.links {
-			u.relayed += p.links[i].bytes.Load()
+			u.relayed += p.links[i].Bytes.Load()
 		}
 		u.relay, u.supervisors = p.cpu()
 	}
@@ -340,7 +340,7 @@ func (s *cloudCluster) rest(ctx context.Context) error {
 	return await(ctx, "idle disks", func(context.Context) (bool, error) {
 		var total int64
 		for _, node := range s.nodes {
-			written, err := writtenBytes(node.pid())
+			written, err := writtenBytes(node.PID())
 			if err != nil {
 				return false, err
 			}

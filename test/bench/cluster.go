@@ -3,14 +3,15 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
+	"github.com/chroniklog/chronik/test/loopback"
 )
 
 // clusterSize is how many nodes each cluster has. All of them, and the
@@ -37,19 +38,12 @@ func (b *bench) startTrio(ctx context.Context, binary, name string, flags ...str
 
 // startTrioUnder is startTrio with the links and disks of a profile.
 func (b *bench) startTrioUnder(ctx context.Context, under *profile, binary, name string, flags ...string) (*trio, error) {
-	host := loopback()
 	t := &trio{nodes: make([]*process, clusterSize)}
-	https, peers := make([]string, clusterSize), make([]string, clusterSize)
-	founders := make([]string, clusterSize)
-	for i := range clusterSize {
-		var err error
-		if https[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
-		if peers[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
+	addresses, err := loopback.New().Addresses(2 * clusterSize)
+	if err != nil {
+		return nil, err
 	}
+	https, peers, founders := addresses[:clusterSize], addresses[clusterSize:], make([]string, clusterSize)
 	advertised, err := under.link(ctx, peers)
 	if err != nil {
 		return nil, err
@@ -61,7 +55,7 @@ func (b *bench) startTrioUnder(ctx context.Context, under *profile, binary, name
 		name := fmt.Sprintf("%s%d", name, i+1)
 		kafka := "127.0.0.1:0"
 		if under != nil {
-			if kafka, err = freeOn(loopback()); err != nil {
+			if kafka, err = loopback.New().Address(); err != nil {
 				return nil, err
 			}
 			t.kafka = append(t.kafka, kafka)
@@ -128,31 +122,15 @@ func (t *trio) partitions(ctx context.Context, i int, topic string) ([]partition
 
 // send performs a request and returns the response body. A status of 300 or above is an error.
 func send(ctx context.Context, method, url, contentType string, body []byte) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
+	var headers []string
 	if contentType != "" {
-		req.Header.Set("Content-Type", contentType)
+		headers = []string{"Content-Type: " + contentType}
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode >= 300 {
-		err = fmt.Errorf("%s %s: %s: %s", method, url, resp.Status, text)
-	}
-	return text, err
+	return httpcall.Send(ctx, http.DefaultClient, method+" "+url, bytes.NewReader(body), headers...)
 }
 
 func getJSON(ctx context.Context, url string, out any) error {
-	text, err := send(ctx, http.MethodGet, url, "", nil)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, out)
+	return httpcall.GetJSON(ctx, http.DefaultClient, url, out)
 }
 
 // await calls check until it says that it is done, for at most a minute.

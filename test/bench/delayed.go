@@ -71,13 +71,13 @@ func (b *bench) delayed(ctx context.Context, _ servers) error {
 // delayedMemory measures the growth of resident memory over many queues. It includes the garbage collector's headroom.
 func (b *bench) delayedMemory(ctx context.Context, node *process) error {
 	const queues = 60
-	before := residentBytes(node.pid())
+	before := residentBytes(node.PID())
 	for i := range queues {
 		if _, err := withStuckRecord(chronikJobs(node, "behind", 1), node).join(ctx, fmt.Sprint("idle", i)); err != nil {
 			return err
 		}
 	}
-	b.add("delayed bytes/record", float64(residentBytes(node.pid())-before)/queues/delayedRecords)
+	b.add("delayed bytes/record", float64(residentBytes(node.PID())-before)/queues/delayedRecords)
 	for i := range queues {
 		if _, err := send(ctx, http.MethodDelete, queueURL(node, fmt.Sprint("idle", i)), "", nil); err != nil {
 			return err

@@ -262,7 +262,7 @@ func writeOnce(ctx context.Context, c *observed, proxy *process, n int) {
 	url := fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d/records", proxy.address, topicWritten, n%trialPartitions)
 	if _, err := send(ctx, http.MethodPost, url, "text/plain", fmt.Append(nil, c.id, " ", n)); err != nil {
 		c.note(&c.errors)
-		fmt.Fprintln(proxy.log, time.Now().Format("15:04:05.000"), c.id, "error", err)
+		fmt.Fprintln(proxy.Log, time.Now().Format("15:04:05.000"), c.id, "error", err)
 		return
 	}
 	c.succeed(n)

@@ -275,7 +275,7 @@ func (t *trial) inject(ctx context.Context) error {
 		victim.kill()
 		return errors.Join(last(), t.startNode(t.victim))
 	case faultFreeze:
-		return errors.Join(victim.cmd.Process.Signal(syscall.SIGSTOP), last(), victim.cmd.Process.Signal(syscall.SIGCONT))
+		return errors.Join(victim.Cmd.Process.Signal(syscall.SIGSTOP), last(), victim.Cmd.Process.Signal(syscall.SIGCONT))
 	case faultUnreachable:
 		return errors.Join(t.setLinks(0, false), last(), t.setLinks(0, true))
 	case faultCut:

@@ -109,18 +109,8 @@ func fetchMain(args []string) error {
 // fetchTLS reads the same batches again and again, beside what crypto/tls moves alone.
 func (b *bench) fetchTLS(ctx context.Context, a *accounts) error {
 	if b.limit == nil {
-		address, err := freeAddress()
-		if err != nil {
-			return err
-		}
-		self, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		if b.limit, err = b.start("tls", address, self, "tls", "-address", address); err != nil {
-			return err
-		}
-		if err := b.limit.ready(ctx, func() error { return dialable(address) }); err != nil {
+		var err error
+		if b.limit, err = b.startSelf(ctx, "tls", "-address"); err != nil {
 			return err
 		}
 		if err := a.call(ctx, "POST /v1/topics", application, a.password, map[string]any{"name": "large", "partitions": 1}, nil); err != nil {

@@ -52,13 +52,13 @@ func (b *bench) filters(ctx context.Context, _ servers) error {
 				{"queue", func() error { return receiveMatches(ctx, node, fmt.Sprint(f.name, round), f.where, batches) }},
 			} {
 				metric, records := "filter "+f.name+" "+pass.name, float64(batches*batchRecords)
-				cpu, began := threadsCPU(node.pid()), time.Now()
+				cpu, began := threadsCPU(node.PID()), time.Now()
 				if err := pass.run(); err != nil {
 					return fmt.Errorf("%s: %w", metric, err)
 				}
 				if round > 0 { // the first round warms up
 					b.add(metric+" /s", records/time.Since(began).Seconds())
-					b.add(metric+" records/cpu", records/(threadsCPU(node.pid())-cpu))
+					b.add(metric+" records/cpu", records/(threadsCPU(node.PID())-cpu))
 				}
 			}
 		}

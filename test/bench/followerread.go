@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // followerReadBatch is the number of records per batch of the follower workload.
@@ -87,19 +89,10 @@ func fillPartition(ctx context.Context, node *process, topic string, records int
 // readAsLines reads all of partition 0 as NDJSON, and returns the size of the response.
 func readAsLines(ctx context.Context, address, topic string) (int64, error) {
 	url := "http://" + address + "/v1/topics/" + topic + "/partitions/0/records?offset=0"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, err
-	}
-	req.Header.Set("Accept", "application/x-ndjson")
-	req.Header.Set("Accept-Encoding", "identity")
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := httpcall.Get(ctx, http.DefaultClient, url, "Accept: application/x-ndjson", "Accept-Encoding: identity")
 	if err != nil {
 		return 0, err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("%s: %s", url, resp.Status)
-	}
 	return io.Copy(io.Discard, resp.Body)
 }

@@ -107,14 +107,14 @@ func (b *bench) idleConsumers(ctx context.Context, kind, operation string) error
 		const settle = 8 * time.Second
 		var cpu float64
 		for _, period := range []time.Duration{settle, idleWait} {
-			cpu = threadsCPU(node.pid())
+			cpu = threadsCPU(node.PID())
 			select {
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			case <-time.After(period):
 			}
 		}
-		b.add(name, 100*(threadsCPU(node.pid())-cpu)/idleWait.Seconds())
+		b.add(name, 100*(threadsCPU(node.PID())-cpu)/idleWait.Seconds())
 		return nil
 	}
 	if err := measure(ctx, "idle/"+kind+" %"); err != nil {

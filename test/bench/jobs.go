@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // jobWorkers share a queue in the jobs workload.
@@ -112,12 +114,7 @@ func queueURL(node *process, name string) string {
 // receive accepts the previous records, and returns the number of new ones.
 func (c *jobClient) receive(ctx context.Context) (n int, err error) {
 	body := fmt.Appendf(nil, `{"limit":%d,"accept":[%s]}`, c.limit, c.receipts)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, bytes.NewReader(body))
-	if err != nil {
-		return 0, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.transport.RoundTrip(req)
+	resp, err := c.transport.RoundTrip(httpcall.New(ctx, "POST "+c.url, bytes.NewReader(body), httpcall.JSON))
 	if err != nil {
 		return 0, err
 	}

@@ -82,7 +82,7 @@ func (b *bench) idleServer(ctx context.Context, name, directory string) (err err
 func (s *kafkaServer) pids() string {
 	var all []string
 	for _, p := range s.nodes {
-		all = append(all, strconv.Itoa(p.pid()))
+		all = append(all, strconv.Itoa(p.PID()))
 	}
 	return strings.Join(all, ",")
 }

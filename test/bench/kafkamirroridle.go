@@ -77,7 +77,7 @@ func (b *bench) mirrorIdle(ctx context.Context, _ time.Time) error {
 		if err != nil {
 			return fmt.Errorf("list connections with ss (iproute2): %w", err)
 		}
-		samples = append(samples, silences(string(text), target.nodes[0].pid()))
+		samples = append(samples, silences(string(text), target.nodes[0].PID()))
 	}
 	took := time.Since(begin)
 	row := kafkaRow{phase: "1,000 idle mirrored partitions", what: "CPU, of one core", unit: "%", scale: 100, less: true, own: 2}

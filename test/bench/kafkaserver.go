@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/test/loopback"
 )
 
 // kafkaServer is a node, or a cluster of three, that speaks Kafka.
@@ -25,7 +27,7 @@ type kafkaServer struct {
 func (s *kafkaServer) cpu() float64 {
 	total := 0.0
 	for _, p := range s.nodes {
-		total += processCPU(p.pid())
+		total += processCPU(p.PID())
 	}
 	return total
 }
@@ -34,7 +36,7 @@ func (s *kafkaServer) cpu() float64 {
 func (s *kafkaServer) resident() float64 {
 	total := 0.0
 	for _, p := range s.nodes {
-		total += float64(residentBytes(p.pid()))
+		total += float64(residentBytes(p.PID()))
 	}
 	return total
 }
@@ -49,7 +51,7 @@ func (s *kafkaServer) kill() {
 func (s *kafkaServer) logs() string {
 	var b strings.Builder
 	for _, p := range s.nodes {
-		fmt.Fprintf(&b, "\n%s: %s", p.name, tail(p.log.Name()))
+		fmt.Fprintf(&b, "\n%s", p.Tail())
 	}
 	return b.String()
 }
@@ -127,18 +129,13 @@ inter.broker.listener.name=PEER
 
 // startKafkaUnder is startKafka with the links and disks of a profile.
 func (b *bench) startKafkaUnder(ctx context.Context, under *profile, name string, nodes int, more string) (*kafkaServer, error) {
-	host := loopback()
-	s := &kafkaServer{name: name}
-	var controllers, peers, voters []string
-	for range nodes {
-		for _, list := range []*[]string{&s.seeds, &controllers, &peers} {
-			address, err := freeOn(host)
-			if err != nil {
-				return nil, err
-			}
-			*list = append(*list, address)
-		}
+	addresses, err := loopback.New().Addresses(3 * nodes)
+	if err != nil {
+		return nil, err
 	}
+	s := &kafkaServer{name: name, seeds: addresses[:nodes:nodes]}
+	controllers, peers := addresses[nodes:2*nodes], addresses[2*nodes:]
+	var voters []string
 	advertised, err := under.link(ctx, slices.Concat(controllers, peers))
 	if err != nil {
 		return nil, err
@@ -187,13 +184,9 @@ func (b *bench) startChronik(ctx context.Context, name string, nodes int, flags 
 
 // startChronikAt is startChronik for nodes whose Kafka listeners are a round trip away, until ctx ends.
 func (b *bench) startChronikAt(ctx context.Context, name string, nodes int, roundTrip time.Duration, flags ...string) (*kafkaServer, error) {
-	host := loopback()
-	addresses := make([]string, 3*nodes) // HTTP, peer and Kafka of each node
-	for i := range addresses {
-		var err error
-		if addresses[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
+	addresses, err := loopback.New().Addresses(3 * nodes) // HTTP, peer and Kafka of each node
+	if err != nil {
+		return nil, err
 	}
 	s := &kafkaServer{name: name}
 	var founders []string
@@ -235,7 +228,7 @@ func (s *kafkaServer) ready(ctx context.Context) error {
 	return s.nodes[0].ready(ctx, func() error {
 		for _, p := range s.nodes {
 			select {
-			case <-p.ended:
+			case <-p.Done:
 				return fmt.Errorf("%s ended", p.name)
 			default:
 			}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 //go:embed ShareLoad.java
@@ -100,15 +102,18 @@ func (b *bench) startShareClient(ctx context.Context, args []string) (*shareClie
 	cmd.Stderr = os.Stderr
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
-	if err := cmp.Or(inErr, outErr, cmd.Start()); err != nil {
+	p := &process{name: "share consumers"}
+	err := cmp.Or(inErr, outErr)
+	if err == nil {
+		p.Process, err = proc.Start(cmd, "")
+	}
+	if err != nil {
 		cancel()
 		return nil, err
 	}
-	p := &process{name: "share consumers", cmd: cmd, ended: make(chan struct{})}
 	go func() {
-		defer close(p.ended)
-		defer cancel()
-		_ = cmd.Wait() // it runs until it is killed
+		<-p.Done // it runs until it is killed
+		cancel()
 	}()
 	b.servers = append(b.servers, p) // its CPU is not that of another process
 	return &shareClient{p, in, bufio.NewScanner(out)}, nil

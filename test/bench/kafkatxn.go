@@ -1,18 +1,19 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 const (
@@ -153,19 +154,8 @@ func (s *kafkaServer) posts(ctx context.Context, topic string, warmup, length ti
 		for n := 0; time.Since(begin) < warmup+length; n++ {
 			path, body := make(n)
 			from := time.Now()
-			req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.nodes[0].address+path, bytes.NewBufferString(body))
-			if err != nil {
+			if _, err := httpcall.Send(ctx, client, "POST http://"+s.nodes[0].address+path, strings.NewReader(body), httpcall.JSON); err != nil {
 				return medians, err
-			}
-			req.Header.Set("Content-Type", "application/json")
-			resp, err := client.Do(req)
-			if err != nil {
-				return medians, err
-			}
-			text, err := io.ReadAll(resp.Body)
-			resp.Body.Close()
-			if err != nil || resp.StatusCode >= 300 {
-				return medians, fmt.Errorf("%s: %s %s %w", path, resp.Status, text, err)
 			}
 			if time.Since(begin) > warmup {
 				_ = took.RecordValue(int64(time.Since(from))) // the client gives up before a minute

@@ -57,8 +57,8 @@ func (b *bench) subjectHistories(ctx context.Context) error {
 	if err := b.inTurns(ctx, append(ways, chronik)...); err != nil {
 		return err
 	}
-	b.add("keys/nats resident MiB, NATS", float64(residentBytes(server.pid())>>20))
-	b.add("keys/nats resident MiB, Chronik", float64(residentBytes(chronik.server.pid())>>20))
+	b.add("keys/nats resident MiB, NATS", float64(residentBytes(server.PID())>>20))
+	b.add("keys/nats resident MiB, Chronik", float64(residentBytes(chronik.server.PID())>>20))
 	fastest := ways[0].metric
 	for _, w := range ways {
 		if median(b.series[w.metric+" /s"]) > median(b.series[fastest+" /s"]) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http/httputil"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // historyRecords is the number of records of each key whose history is read.
@@ -102,12 +104,12 @@ func (b *bench) keyGets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	peak, err := peakResidentBytes(large.pid())
+	_, peak, err := proc.Memory(large.PID())
 	if err != nil {
 		return err
 	}
 	b.add("keys/memory MiB", float64(peak)/(1<<20))
-	index := directoryBytes(b.file("data-" + large.name + "/keys"))
+	index := proc.DiskBytes(b.file("data-" + large.name + "/keys"))
 	if index == 0 {
 		return fmt.Errorf("%s has no index files", large.name)
 	}

@@ -170,9 +170,9 @@ func (s keySet) writeVersion(ctx context.Context, node *process, version int64) 
 func settle(ctx context.Context, node *process) error {
 	const window = 100 * time.Millisecond
 	return node.ready(ctx, func() error {
-		cpu := threadsCPU(node.pid())
+		cpu := threadsCPU(node.PID())
 		time.Sleep(window)
-		if share := (threadsCPU(node.pid()) - cpu) / window.Seconds(); share > 0.05 {
+		if share := (threadsCPU(node.PID()) - cpu) / window.Seconds(); share > 0.05 {
 			return fmt.Errorf("it still uses %.0f%% of a core", 100*share)
 		}
 		backlog, err := nodeMetric(ctx, node, "chronik_key_index_backlog_records")
@@ -211,12 +211,12 @@ func succeeded(_ int64, response []byte) bool { return httpAnswers.good(response
 
 // measure returns the requests per second, and the server's CPU seconds per request.
 func (c contender) measure(length time.Duration) (rate, cpu float64, err error) {
-	from := threadsCPU(c.server.pid())
+	from := threadsCPU(c.server.PID())
 	r, err := c.load(length)
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s: %w", c.metric, err)
 	}
-	return r.rate(), (threadsCPU(c.server.pid()) - from) / float64(r.Requests), nil
+	return r.rate(), (threadsCPU(c.server.PID()) - from) / float64(r.Requests), nil
 }
 
 // inTurns runs the contenders in a rotating order. The first round warms up.

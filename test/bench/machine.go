@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // clockTicks is the unit of /proc's CPU times; Linux has had no other for
@@ -89,27 +91,8 @@ func processCPU(pid int) float64 {
 	return (user + system) / clockTicks
 }
 
-// residentBytes is a process' resident memory.
+// residentBytes is a process' resident memory, or 0 if it has ended.
 func residentBytes(pid int) int64 {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	if err != nil {
-		return 0
-	}
-	fields := strings.Fields(string(text))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, _ := strconv.ParseInt(fields[1], 10, 64)
-	return pages * int64(os.Getpagesize())
-}
-
-func peakResidentBytes(pid int) (int64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
-	}
-	var kilobytes int64
-	_, rest, _ := strings.Cut(string(text), "VmHWM:")
-	_, err = fmt.Sscan(rest, &kilobytes)
-	return kilobytes << 10, err
+	resident, _, _ := proc.Memory(pid)
+	return resident
 }

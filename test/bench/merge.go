@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"regexp"
-	"strconv"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // mergeBatch is the number of records in a batch of about 900 KB.
@@ -157,21 +157,13 @@ func newestPageMemory(ctx context.Context, node *process, topic string) (float64
 // peakMemory returns the node's resident bytes before work, and their maximum during it.
 func peakMemory(node *process, work func() error) (before, peak float64, err error) {
 	const resetPeak = "5"
-	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", node.pid()), []byte(resetPeak), 0); err != nil {
+	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", node.PID()), []byte(resetPeak), 0); err != nil {
 		return 0, 0, err
 	}
-	before = float64(residentBytes(node.pid()))
+	before = float64(residentBytes(node.PID()))
 	if err := work(); err != nil {
 		return 0, 0, err
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", node.pid()))
-	if err != nil {
-		return 0, 0, err
-	}
-	line := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
-	if line == nil {
-		return 0, 0, fmt.Errorf("no VmHWM in /proc/%d/status", node.pid())
-	}
-	kib, err := strconv.ParseFloat(string(line[1]), 64)
-	return before, kib * 1024, err
+	_, highest, err := proc.Memory(node.PID())
+	return before, float64(highest), err
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/chroniklog/chronik/test/loopback"
 )
 
 // natsTrio is a cluster of three NATS servers with one stream of three
@@ -23,18 +25,12 @@ type natsTrio struct {
 
 // startNatsTrio starts three servers and creates the stream.
 func (b *bench) startNatsTrio(ctx context.Context, under *profile, name, interval string) (*natsTrio, error) {
-	host := loopback()
 	t := &natsTrio{trio: trio{nodes: make([]*process, clusterSize)}}
-	clients, routes := make([]string, clusterSize), make([]string, clusterSize)
-	for i := range clusterSize {
-		var err error
-		if clients[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
-		if routes[i], err = freeOn(host); err != nil {
-			return nil, err
-		}
+	addresses, err := loopback.New().Addresses(2 * clusterSize)
+	if err != nil {
+		return nil, err
 	}
+	clients, routes := addresses[:clusterSize], addresses[clusterSize:]
 	advertised, err := under.link(ctx, routes)
 	if err != nil {
 		return nil, err
@@ -60,7 +56,7 @@ func (b *bench) startNatsTrio(ctx context.Context, under *profile, name, interva
 		}
 	}
 	for _, p := range t.nodes {
-		if err = p.ready(ctx, func() error { return dialable(p.address) }); err != nil {
+		if err = p.listening(ctx, p.address); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
 // workload is what -only selects by its name.
@@ -91,14 +93,14 @@ func (b *bench) topicCreation(ctx context.Context, s servers) error {
 	}
 	b.add("create topics/s", float64(count)/time.Since(from).Seconds())
 	for name, p := range map[string]*process{"always": s.always, "default": s.lazy} {
-		before := residentBytes(p.pid())
+		before := residentBytes(p.PID())
 		var r loadResult
 		peer := natsPlan{url: "nats://" + p.address, action: "streams", clients: createClients, count: count}
 		if err := child(ctx, &r, peer.args()...); err != nil {
 			return err
 		}
 		b.add("create nats "+name+" /s", r.rate())
-		b.add("memory nats "+name+" bytes", float64(residentBytes(p.pid())-before)/float64(count))
+		b.add("memory nats "+name+" bytes", float64(residentBytes(p.PID())-before)/float64(count))
 	}
 	return nil
 }
@@ -119,17 +121,17 @@ func (b *bench) idleMemory(ctx context.Context, s servers) error {
 	defer empty.kill()
 	const settle = 3 * time.Second
 	time.Sleep(settle)
-	idle := residentBytes(wide.pid()) - residentBytes(empty.pid())
+	idle := residentBytes(wide.PID()) - residentBytes(empty.PID())
 	b.add("memory bytes/partition", float64(idle)/manyParts)
 	for name, p := range map[string]*process{"noop": s.noop, "chronik": empty} {
-		before := residentBytes(p.pid())
+		before := residentBytes(p.PID())
 		closeAll, err := idleConnections(p.address, idleConns)
 		if err != nil {
 			closeAll()
 			return err
 		}
 		time.Sleep(settle)
-		b.add("memory "+name+" bytes/connection", float64(residentBytes(p.pid())-before)/idleConns)
+		b.add("memory "+name+" bytes/connection", float64(residentBytes(p.PID())-before)/idleConns)
 		closeAll()
 	}
 	return nil
@@ -189,7 +191,7 @@ func (b *bench) restarts(ctx context.Context, s servers) error {
 		}
 	}
 	b.add("restart data bytes", float64(info.High*largeValue))
-	b.add("disk bytes per value byte", float64(directoryBytes(b.file("data-narrow")))/b.valueBytes(ctx, s.narrow.address))
+	b.add("disk bytes per value byte", float64(proc.DiskBytes(b.file("data-narrow")))/b.valueBytes(ctx, s.narrow.address))
 	s.narrow.kill()
 	return b.restart(ctx, "narrow", "w2")
 }

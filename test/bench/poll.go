@@ -12,6 +12,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Sizes of the poll workload.
@@ -168,12 +170,7 @@ func (c *groupClient) request(ctx context.Context, node *process, limit int) err
 		body = fmt.Appendf(body, `,"ack":%q`, c.ack)
 	}
 	url := "http://" + node.address + "/v1/groups/" + c.group + "/poll"
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(append(body, '}')))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.transport.RoundTrip(req)
+	resp, err := c.transport.RoundTrip(httpcall.New(ctx, "POST "+url, bytes.NewReader(append(body, '}')), httpcall.JSON))
 	if err != nil {
 		return err
 	}

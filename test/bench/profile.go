@@ -15,6 +15,9 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chroniklog/chronik/test/internal/relay"
+	"github.com/chroniklog/chronik/test/loopback"
 )
 
 // The nominal figures of the cloud profile.
@@ -26,7 +29,7 @@ const (
 // profileState is in a file that the benchmark, a cluster's relay and its disk supervisors all map.
 type profileState struct {
 	bandwidth atomic.Int64 // of each disk, in bytes per second; 0 is unlimited
-	links     [2 * clusterSize]link
+	links     [2 * clusterSize]relay.Link
 	disks     [clusterSize]diskState
 }
 
@@ -92,7 +95,7 @@ func (p *profile) link(ctx context.Context, addresses []string) (advertised []st
 	}
 	args := []string{"relay", p.file}
 	for _, address := range addresses {
-		front, err := freeOn(loopback())
+		front, err := loopback.New().Address()
 		if err != nil {
 			return nil, err
 		}
@@ -102,12 +105,12 @@ func (p *profile) link(ctx context.Context, addresses []string) (advertised []st
 	if p.relay, err = p.bench.start(p.name+"-relay", "", p.self, args...); err != nil {
 		return nil, err
 	}
-	return advertised, p.relay.ready(ctx, func() error { return dialable(advertised[len(advertised)-1]) })
+	return advertised, p.relay.listening(ctx, advertised[len(advertised)-1])
 }
 
 func (p *profile) setRoundTrip(roundTrip time.Duration) {
 	for i := range p.links {
-		p.links[i].roundTrip.Store(int64(roundTrip))
+		p.links[i].RoundTrip.Store(int64(roundTrip))
 	}
 }
 
@@ -126,7 +129,7 @@ func (p *profile) limit(nodes []*process, bandwidth int64) error {
 	for i, node := range nodes {
 		time.Sleep(time.Until(time.Unix(0, p.disks[i].busyUntil.Load())))
 		writeBackTree(p.dirs[i], unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
-		written, err := writtenBytes(node.pid())
+		written, err := writtenBytes(node.PID())
 		if err != nil {
 			return err
 		}
@@ -141,7 +144,7 @@ func (p *profile) cpu() (relay, supervisors float64) {
 	for i := range p.disks {
 		supervisors += threadsCPU(int(p.disks[i].supervisor.Load()))
 	}
-	return threadsCPU(p.relay.pid()), supervisors
+	return threadsCPU(p.relay.PID()), supervisors
 }
 
 // probes is the number of samples from which the profile's own latencies are taken.

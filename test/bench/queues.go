@@ -100,7 +100,7 @@ func (b *bench) compareQueues(ctx context.Context, before string) error {
 			}
 			for n, node := range nodes {
 				from := cpu[n]
-				if cpu[n] = threadsCPU(node.pid()); round > 0 { // the first round warms up
+				if cpu[n] = threadsCPU(node.PID()); round > 0 { // the first round warms up
 					b.add(w.metric+" "+node.name+" /s", rates[n])
 					b.add(w.metric+" "+node.name+" µs/record", (cpu[n]-from)*1e6/float64(w.records))
 				}

@@ -26,7 +26,7 @@ func (b *bench) startRedis(ctx context.Context) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p, p.ready(ctx, func() error { return dialable(address) })
+	return p, p.listening(ctx, address)
 }
 
 // redisCommand is a command as RESP has it: an array of strings.

@@ -83,7 +83,7 @@ func (b *bench) withTiered(ctx context.Context, n *tieredNode, use func(*process
 	}
 	defer node.stop()
 	if err := use(node); err != nil {
-		return fmt.Errorf("%s: %w\n%s", node.name, err, tail(node.log.Name()))
+		return fmt.Errorf("%s: %w\n%s", node.name, err, node.Tail())
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (b *bench) idleSchedules(ctx context.Context, _ servers) error {
 	time.Sleep(settle)
 	cpu := map[string]float64{}
 	for name, node := range nodes {
-		cpu[name] = threadsCPU(node.pid())
+		cpu[name] = threadsCPU(node.PID())
 	}
 	began = time.Now()
 	select {
@@ -55,7 +55,7 @@ func (b *bench) idleSchedules(ctx context.Context, _ servers) error {
 	case <-time.After(period):
 	}
 	for name, node := range nodes {
-		cpu[name] = 100 * (threadsCPU(node.pid()) - cpu[name]) / time.Since(began).Seconds()
+		cpu[name] = 100 * (threadsCPU(node.PID()) - cpu[name]) / time.Since(began).Seconds()
 		b.add("schedules "+name+" %", cpu[name])
 	}
 	b.add("schedules added %", cpu["idle"]-cpu["none"])

@@ -18,6 +18,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // Sizes of the search workload.
@@ -79,16 +81,8 @@ func (b *bench) searches(ctx context.Context, s servers) error {
 
 // searches tells whether a node, which may be of an earlier release, can search.
 func searches(ctx context.Context, node *process) (bool, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+node.address+"/v1/topics/w1/records?where=true&limit=1", nil)
-	if err != nil {
-		return false, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return false, err
-	}
-	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK, nil
+	resp, _, err := httpcall.Do(http.DefaultClient, httpcall.New(ctx, "GET http://"+node.address+"/v1/topics/w1/records?where=true&limit=1", nil))
+	return err == nil && resp.StatusCode == http.StatusOK, err
 }
 
 // startOrders starts a node with a topic of orders.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 )
@@ -59,7 +58,7 @@ func (b *bench) eventStreams(ctx context.Context, _ servers) error {
 		many /= 5
 	}
 	narrow, wide, batches := sseTopic{"narrow", 1, 1}, sseTopic{"wide", 100, 1}, sseTopic{"batches", 1, 10}
-	limit, err := b.startBroadcast(ctx)
+	limit, err := b.startSelf(ctx, "broadcast", "-http")
 	if err != nil {
 		return err
 	}
@@ -127,7 +126,7 @@ func (b *bench) deliver(metric string, a audience) (event []byte, err error) {
 	if err := a.warmUp(); err != nil {
 		return nil, fmt.Errorf("%s: %w", metric, err)
 	}
-	memory := residentBytes(a.server.pid())
+	memory := residentBytes(a.server.PID())
 	readers, err := openReaders(a.server.address, a.path, a.readers)
 	if err != nil {
 		return nil, err
@@ -158,23 +157,7 @@ func (b *bench) deliver(metric string, a audience) (event []byte, err error) {
 	b.add(metric+" /s", deliveries/time.Since(begin).Seconds())
 	b.add(metric+" cpu", (a.server.cpu()-cpu)/deliveries)
 	if a.measuresMemory && b.series[metric+" bytes/reader"] == nil {
-		b.add(metric+" bytes/reader", float64(residentBytes(a.server.pid())-memory)/float64(a.readers))
+		b.add(metric+" bytes/reader", float64(residentBytes(a.server.PID())-memory)/float64(a.readers))
 	}
 	return readers.lastEvent()
-}
-
-func (b *bench) startBroadcast(ctx context.Context) (*process, error) {
-	address, err := freeAddress()
-	if err != nil {
-		return nil, err
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	p, err := b.start("broadcast", address, self, "broadcast", "-http", address)
-	if err != nil {
-		return nil, err
-	}
-	return p, p.readyHTTP(ctx, "/")
 }

@@ -31,7 +31,7 @@ func (b *bench) runTracing(ctx context.Context) error {
 	b.rounds *= 3 // the differences are small
 	began := time.Now()
 	b.say("%d rounds of %v in %s", b.rounds, b.length, b.dir)
-	sink, err := b.startNoop(ctx)
+	sink, err := b.startSelf(ctx, "noop", "-http")
 	if err != nil {
 		return err
 	}

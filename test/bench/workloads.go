@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // round runs every workload once, servers and limits in turn.
@@ -50,7 +52,7 @@ func (b *bench) load(ctx context.Context, metric string, p *process, plan loadPl
 	var r loadResult
 	cpu := p.cpu()
 	if err := child(ctx, &r, plan.args()...); err != nil {
-		return fmt.Errorf("%s: %w: %s", metric, err, tail(p.log.Name()))
+		return fmt.Errorf("%s: %w: %s", metric, err, p.Tail())
 	}
 	if r.Errors > 0 || r.Requests == 0 {
 		return fmt.Errorf("%s: %d of %d requests failed: %s", metric, r.Errors, r.Errors+r.Requests, r.First)
@@ -249,19 +251,11 @@ func readOnce(ctx context.Context, url string, buffer []byte) (n, next int64, er
 }
 
 func readInto(ctx context.Context, url string, buffer []byte, to io.Writer) (n, next int64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, 0, err
-	}
-	req.Header.Set("Accept", batchType)
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := httpcall.Get(ctx, http.DefaultClient, url, "Accept: "+batchType)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return 0, 0, fmt.Errorf("%s: %s", url, resp.Status)
-	}
 	for {
 		m, err := resp.Body.Read(buffer)
 		n += int64(m)
