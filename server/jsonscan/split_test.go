@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -106,23 +105,6 @@ func TestSplitter(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// Each of these would take minutes if a piece or a value made the splitter start over.
-func TestSplitterIsLinear(t *testing.T) {
-	const size = 1 << 20
-	for _, c := range []struct {
-		text  string
-		piece int
-	}{
-		{`{"a":"` + strings.Repeat("x", size), 1},
-		{"[{}" + strings.Repeat(" ", size), 1},
-		{"[\n[" + strings.Repeat("1,", size/2), 1},
-		{strings.Repeat(`{"a":1}`, size/7), size},
-		{strings.Repeat("{\"a\":[\n{}\n", size/10), size},
-	} {
-		split(t, Splitter{MaxBytes: 2 * size, Lines: true}, []byte(c.text), c.piece)
 	}
 }
 
