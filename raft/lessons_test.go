@@ -115,12 +115,13 @@ func testStartNeedsNobody(t *testing.T) {
 func TestViewsDontDeadlock(t *testing.T) {
 	var n *Node
 	var mu sync.Mutex
+	var viewed int // topics in the callback's last view
 	o := soleOptions(t, t.TempDir())
 	o.OnApply = func(uint64, []meta.Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		if n != nil {
-			n.View(func(m *meta.Image) { m.Counts() })
+			n.View(func(m *meta.Image) { viewed, _ = m.Counts() })
 			n.Status()
 		}
 	}
@@ -145,6 +146,11 @@ func TestViewsDontDeadlock(t *testing.T) {
 	}
 	for i := range 50 {
 		propose(t, node, topic(i, 2, 1))
+		mu.Lock()
+		if viewed != i+1 {
+			t.Errorf("the callback viewed %d topics, want %d", viewed, i+1)
+		}
+		mu.Unlock()
 	}
 	close(stop)
 	group.Wait()
