@@ -138,22 +138,11 @@ func (w *world) acked(from int32, p int32, epoch int32, offset int64, value stri
 	}
 	if _, ok := h.values[value]; !ok {
 		w.report.Acked++
-		if n := w.copies(p, offset); n < w.profile.minISR && offset >= h.copied && !h.ackedAfter(offset) {
+		if n := w.copies(p, offset); n < w.profile.minISR && offset >= h.copied {
 			w.fail("%q was acknowledged at %d of partition %d with %d synced copies", value, offset, p, n)
 		}
 	}
 	h.acked[offset], h.values[value] = value, offset
-}
-
-// ackedAfter reports whether a later record was acknowledged, which proves that this one had enough copies then.
-// Its own first acknowledgment can be that of a retry, after faults have destroyed some of them.
-func (h *partHistory) ackedAfter(offset int64) bool {
-	for later := range h.acked {
-		if later > offset {
-			return true
-		}
-	}
-	return false
 }
 
 // noteCopies precedes the loss of a disk, after which the retry of a committed record is still acknowledged.
