@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -227,6 +228,7 @@ func newParser(cli *CLI, streams Streams) *kong.Kong {
 		kong.Exit(func(code int) { panic(exitCode(code)) }),
 		kong.WithHyphenPrefixedParameters(true), // --from -10
 		config.Typed(),
+		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 		kong.PostBuild(inheritExamples),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true, WrapUpperBound: 100}),
 	)

@@ -21,7 +21,7 @@ type ConsumeCmd struct {
 	From         string      `name:"from" default:"earliest" placeholder:"WHERE" help:"Start position: earliest (the default), latest, an offset, -N for the last N records of each partition, or a time."`
 	Since        string      `name:"since" placeholder:"TIME" help:"Start at this time: 2026-01-31 or '2026-01-31 12:00' in your time zone, or 2h for two hours ago."`
 	Until        string      `name:"until" placeholder:"TIME" help:"Print only records before this time."`
-	Key          *string     `name:"key" short:"k" placeholder:"TEXT" help:"Print only records with this key."`
+	Key          *string     `name:"key" binary:"" short:"k" placeholder:"TEXT" help:"Print only records with this key."`
 	Where        string      `name:"where" short:"w" placeholder:"EXPRESSION" help:"Print only records that match this CEL expression, such as 'json.total > 6000'."`
 	Decode       bool        `name:"decode" help:"Print Avro, Protobuf and JSON Schema records as JSON."`
 	Group        string      `name:"group" short:"g" placeholder:"NAME" help:"Read as a member of this consumer group, and commit offsets."`

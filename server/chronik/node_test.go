@@ -105,6 +105,20 @@ func TestConsumeJSONIsTheAPIs(t *testing.T) {
 	}
 }
 
+func TestRecordFlagsKeepBytes(t *testing.T) {
+	withNode(t)
+	must(t, "other\n", "produce", "t", "-k", "caf\xe8")
+	must(t, "v\xe9\n", "produce", "t", "-k", "caf\xe9", "-H", "h=\xff")
+	must(t, "", "schedule", "create", "s", "--cron", "@yearly", "--paused", "-t", "t", "--key=caf\xe9", "--value", "v\xe9", "-Hh=\xff")
+	must(t, "", "schedule", "run", "s")
+	got := must(t, "", "consume", "t", "-k", "caf\xe9", "-o", "json")
+	for _, part := range []string{`"key":"Y2Fm6Q=="`, `"value":"duk="`, `"/w=="`} {
+		if strings.Count(got, part) != 2 || strings.Count(got, "\n") != 2 {
+			t.Errorf("want two records with %s, got\n%s", part, got)
+		}
+	}
+}
+
 // Several topics are read as one, in each of the ways to read.
 func TestConsumeSeveralTopics(t *testing.T) {
 	withNode(t)

@@ -29,8 +29,8 @@ type ProduceCmd struct {
 	Topic        string            `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
 	Input        inputFormat       `name:"input" placeholder:"raw|text|json|csv" help:"Format of stdin. Default: raw, with a warning if it looks like another."`
 	Delimiter    csvjson.Delimiter `name:"delimiter" placeholder:"NAME" help:"Delimiter for --input csv: comma, semicolon, tab or pipe. Default: detected in the header."`
-	Key          string            `name:"key" short:"k" help:"Key for every record."`
-	Header       []string          `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
+	Key          string            `name:"key" binary:"" short:"k" help:"Key for every record."`
+	Header       []string          `name:"header" binary:"" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
 	KeySeparator string            `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text, which may be an escape such as \\t. A line without it has no key."`
 	KeyField     string            `name:"key-field" placeholder:"FIELD" help:"Use this JSON field or CSV column as the key, such as host or user.id. A line without it has no key."`
 	Partition    partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`

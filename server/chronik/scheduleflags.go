@@ -19,10 +19,10 @@ const maxScheduleFile = 1 << 20
 // ScheduleFlags are the optional settings that "schedule create" and "schedule alter" share.
 type ScheduleFlags struct {
 	Timezone  nonEmpty    `name:"timezone" placeholder:"ZONE" help:"IANA time zone of --cron, such as Europe/Berlin."`
-	Value     *string     `name:"value" xor:"value" placeholder:"TEXT" help:"Value of the record."`
+	Value     *string     `name:"value" binary:"" xor:"value" placeholder:"TEXT" help:"Value of the record."`
 	File      nonEmpty    `name:"file" short:"f" xor:"value" placeholder:"FILE" help:"Use this file's current content as the value. Use - for stdin."`
-	Key       *string     `name:"key" short:"k" placeholder:"KEY" help:"Key of the record."`
-	Headers   []string    `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Header of the record. Repeatable."`
+	Key       *string     `name:"key" binary:"" short:"k" placeholder:"KEY" help:"Key of the record."`
+	Headers   []string    `name:"header" binary:"" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Header of the record. Repeatable."`
 	Partition partitionID `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write to this partition instead of choosing one automatically."`
 	Missed    *string     `name:"missed" enum:"latest,all,none" placeholder:"latest|all|none" help:"Which missed due times to write after downtime. A new schedule writes the latest."`
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -55,6 +56,16 @@ func (s *topicSettings) Decode(ctx *kong.DecodeContext) error {
 	}
 	(*s)[name] = manifest.ConfigValue(name, value)
 	return nil
+}
+
+// decodeString keeps the bytes of a flag with the tag "binary". Kong replaces bytes that are not UTF-8.
+func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
+	text, isText := ctx.Scan.Peek().Value.(string)
+	err := ctx.Scan.PopValueInto("string", target.Addr().Interface())
+	if err == nil && isText && ctx.Value.Tag.Has("binary") {
+		target.SetString(text)
+	}
+	return err
 }
 
 // nonEmpty is a flag that is empty only if it is not given, so that an unset shell variable is not taken for the default.
