@@ -211,6 +211,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.RetentionCheckInterval, cfg.TransactionMaxTimeout = 80*time.Millisecond, transactionTimeout
+			cfg.TailCacheBytes = 2 << 20 // the default would look like a leak in a long run
 		}))
 }
 

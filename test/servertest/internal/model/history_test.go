@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unsafe"
 )
 
 // outcome is what a client knows about a write.
@@ -105,6 +106,32 @@ func (h *history) begin(w *write) *write {
 	}
 	h.writes = append(h.writes, w)
 	return w
+}
+
+// heapBytes is the memory of the writes, without the allocator's rounding.
+func (h *history) heapBytes() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	size, counted := 0, map[*byte]bool{}
+	add := func(bytes uintptr, texts ...string) {
+		size += int(bytes)
+		for _, text := range texts {
+			if data := unsafe.StringData(text); text != "" && !counted[data] { // writes share some strings
+				size, counted[data] = size+len(text), true
+			}
+		}
+	}
+	for _, w := range h.writes {
+		add(unsafe.Sizeof(w)+unsafe.Sizeof(*w)+unsafe.Sizeof("")*uintptr(cap(w.attempts)), w.attempts...)
+		for _, e := range w.effects {
+			add(unsafe.Sizeof(e), e.key, e.value)
+		}
+		if q := w.request; q != nil {
+			add(unsafe.Sizeof(*q), q.line, q.body)
+			add(unsafe.Sizeof("")*uintptr(cap(q.header)), q.header...)
+		}
+	}
+	return int64(size)
 }
 
 // mayHaveExpiredTombstone reports whether the key of the record at an offset may have been deleted after that record,

@@ -154,26 +154,24 @@ func (c *client) lead(node int32) error {
 	return c.ledBy([]int32{node})
 }
 
-// usage is what the process holds: the three nodes and the history. Their disks, which grow
-// with the length of the run, do not count.
+// usage is what the nodes hold. Their disks and the history, which grow with the length of the run, do not count.
 type usage struct {
 	goroutines int
 	heap       int64
 }
 
 // What a recovered cluster may hold beyond a new one: connections between nodes that are
-// opened on first use, and caches. The history of the run, and what nodes remember of it, grow with each write.
+// opened on first use, and caches.
 const (
 	extraGoroutines = 30
 	extraHeap       = 48 << 20
-	heapPerWrite    = 2 << 10
 )
 
 func (r *run) measureUsage() usage {
 	var stats runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
-	u := usage{runtime.NumGoroutine(), int64(stats.HeapAlloc)}
+	u := usage{runtime.NumGoroutine(), int64(stats.HeapAlloc) - r.history.heapBytes()}
 	nodes := r.cluster.Nodes
 	if r.standby != nil {
 		nodes = slices.Concat(nodes, r.standby.Nodes)
@@ -194,14 +192,11 @@ func (r *run) verifyUsage(baseline usage) {
 	if r.standby != nil {
 		clusters = 2
 	}
-	r.history.mu.Lock()
-	maxHeap := baseline.heap + clusters*extraHeap + int64(len(r.history.writes))*heapPerWrite
-	r.history.mu.Unlock()
 	r.await("goroutines and heap are within their bounds", func() error {
 		r.cluster.transport.CloseIdleConnections()
 		r.wait(50 * time.Millisecond)
 		now := r.measureUsage()
-		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > maxHeap {
+		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+clusters*extraHeap {
 			var stacks strings.Builder
 			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
 			return fmt.Errorf("%+v, at the start %+v\n%s", now, baseline, &stacks)
