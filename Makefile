@@ -68,12 +68,12 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
-QUICK = $(call marked,quick,./test/servertest)
+QUICK = $(call marked,quick,./test/servertest ./server/chronik)
 
 # Without the first command, the other two would both compile what they share.
 test: ## run unit tests, and a few cluster scenarios of every feature (needs only Go)
 	@$(TOOLGC) go build ./test/servertest
-	@$(TEST) -run $(QUICK) ./test/servertest & \
+	@$(TEST) -run $(QUICK) ./test/servertest ./server/chronik & \
 	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
 MARKED_LONG = $(call sources_with,*_test.go,^//test:long)
