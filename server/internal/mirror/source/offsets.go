@@ -83,7 +83,7 @@ func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Parti
 				if p.ErrorCode == 0 && p.Offset < 0 {
 					p.ErrorCode = kerr.OffsetNotAvailable.Code
 				}
-				result[Partition{t.Topic, p.Partition}] = listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+				result[Partition{Topic: t.Topic, Number: p.Partition}] = listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func (c *Client) EpochEnds(ctx context.Context, broker int32, queries map[Partit
 	if err == nil {
 		for _, t := range resp.(*kmsg.OffsetForLeaderEpochResponse).Topics {
 			for _, p := range t.Partitions {
-				result[Partition{t.Topic, p.Partition}] = EpochEnd{p.LeaderEpoch, p.EndOffset, kerr.ErrorForCode(p.ErrorCode)}
+				result[Partition{Topic: t.Topic, Number: p.Partition}] = EpochEnd{p.LeaderEpoch, p.EndOffset, kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (c *Client) Sizes(ctx context.Context, broker int32, topics map[string][]Pa
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
-					sizes[Partition{t.Topic, p.Partition}] = p.Size
+					sizes[Partition{Topic: t.Topic, Number: p.Partition}] = p.Size
 				}
 			}
 		}
