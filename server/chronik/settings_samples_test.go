@@ -28,7 +28,8 @@ type sample struct {
 
 	name     string // with that of its object, as in push.url
 	nullable bool
-	tooLarge int // just above its maximum, or 0 if it has none
+	tooLarge int   // just above its maximum, or 0 if it has none
+	limits   []int // its minimum and its maximum, if its values are derived from them
 }
 
 const (
@@ -117,6 +118,7 @@ func samplesOf(t *testing.T, schema *openapi3.Schema, rows map[string]sample) (s
 		case property.Type.Includes("boolean"):
 			s.values = []any{true, false}
 		case property.Type.Includes("integer") && property.Min != nil && property.Max != nil:
+			s.limits = []int{int(*property.Min), int(*property.Max)}
 			first := int(*property.Min) + 11 + 2*i // No two settings are equal, so a swap is noticed.
 			s.values = []any{min(first, int(*property.Max)-1), min(first+1, int(*property.Max))}
 		default:

@@ -22,7 +22,7 @@ import (
 type settingPlaces struct {
 	input, check, output, audit, client, flags, removal, describe, decode, export, plan string
 
-	form, detail string // files in web/static
+	form, detail string // files in web
 }
 
 // TestEverySetting takes each setting that openapi.yaml gives a queue or a schedule through everything that handles it.
@@ -58,7 +58,7 @@ func TestEverySetting(t *testing.T) {
 			decode:   "decodeQueue and Queue.settings in server/internal/apply/manifest/decode_queue.go",
 			export:   "Queue.node in server/internal/apply/manifest/encode.go",
 			plan:     "planQueue in server/internal/apply/plan_queues.go",
-			form:     "queues/settings.js", detail: "queues/detail.js",
+			form:     "static/queues/settings.js", detail: "static/queues/detail.js",
 		}}.run(t)
 	})
 	t.Run("schedule", func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestEverySetting(t *testing.T) {
 			decode:   "decodeSchedule in server/internal/apply/manifest/decode_schedule.go",
 			export:   "scheduleEntry in server/internal/apply/plan_schedules.go and Schedule.node in manifest/encode.go",
 			plan:     "scheduleEntry and planSchedules in server/internal/apply/plan_schedules.go",
-			form:     "schedules/form.js", detail: "schedules/detail.js",
+			form:     "static/schedules/form.js", detail: "static/schedules/detail.js",
 		}}.run(t)
 	})
 }
@@ -96,6 +96,7 @@ func (st settingsTest) run(t *testing.T) {
 	t.Run("console", st.console)
 	if t.Run("api", st.requests) {
 		t.Run("range", st.ranges)
+		t.Run("limits", st.limits)
 		t.Run("audit", st.audit)
 		t.Run("flags", st.flags)
 		t.Run("describe", st.describe)
@@ -137,6 +138,29 @@ func (st settingsTest) ranges(t *testing.T) {
 		err := st.api.Call(t.Context(), http.MethodPut, client.Path(st.kind+"s", "range"), body, nil)
 		if err == nil || !strings.Contains(err.Error(), s.name) {
 			t.Errorf("%s is %d, above its maximum, but the error is %v: see %s", s.name, s.tooLarge, err, st.in.check)
+		}
+	}
+}
+
+// limits checks that the minimum and the maximum of a number have the same effect in a request, a flag and a file.
+func (st settingsTest) limits(t *testing.T) {
+	const name = "limits"
+	for _, s := range st.samples {
+		for _, limit := range s.limits {
+			body := st.body(firstValue)
+			body.set(s.name, limit)
+			want := st.send(t, http.MethodPut, name, body).get(s.name)
+			expectAfter := func(in, place string, args ...string) {
+				st.send(t, http.MethodPut, name, st.body(firstValue))
+				mustAt(t, in, place, args...)
+				if got := st.get(t, name).get(s.name); got != want {
+					t.Errorf("%s is %v after %s has set it to %d: see %s", s.name, got, args[0], limit, place)
+				}
+			}
+			expectAfter(st.file(t, name, body), st.in.decode, "apply", "-f", "-", "--allow-data-loss")
+			if s.flags[firstValue] == flagFor(s.name, s.values[firstValue]) {
+				expectAfter("", st.in.flags+", and "+st.in.client, st.kind, "alter", name, flagFor(s.name, limit))
+			}
 		}
 	}
 }
@@ -185,7 +209,7 @@ func (st settingsTest) flags(t *testing.T) {
 	for _, s := range st.samples {
 		if field := topField(s.name); defaults[field] == nil && !removed[field] {
 			removed[field] = true
-			mustAt(t, "", st.in.removal, st.kind, "alter", name, flagFor(field, false))
+			mustAt(t, "", st.in.removal+" (a setting that is absent by default needs a flag that removes it)", st.kind, "alter", name, flagFor(field, false))
 			if got := st.get(t, name)[field]; got != nil {
 				t.Errorf("%s is %v after %s: see %s", field, got, flagFor(field, false), st.in.removal)
 			}
@@ -275,17 +299,28 @@ func (st settingsTest) export(t *testing.T) {
 
 // console only looks for the names in the scripts. The tests in test/browser run them.
 func (st settingsTest) console(t *testing.T) {
-	for _, file := range []string{st.in.form, st.in.detail} {
-		script, err := os.ReadFile("../../web/static/" + file)
+	read := func(file string) string {
+		script, err := os.ReadFile("../../web/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
+		return string(script)
+	}
+	// A parser, such as lock_ms: [['lock'], …], names the inputs that it reads.
+	form := "static/" + st.kind + "s/form.js"
+	for _, parser := range regexp.MustCompile(`(\w+): \[\[('\w+')`).FindAllStringSubmatch(read(st.in.form), -1) {
+		if !strings.Contains(read(form), parser[2]) {
+			t.Errorf("the console has no input %s for %s: see web/%s", parser[2], parser[1], form)
+		}
+	}
+	for _, file := range []string{st.in.form, st.in.detail, "typecheck/api.d.ts"} {
+		script := read(file)
 		for _, s := range st.samples {
 			// Other scripts handle the parts of a record and of a rate limit, and the status.
 			name := s.audit[strings.LastIndex(s.audit, ".")+1:]
-			hidden := file == st.in.detail && (s.secret || s.label == "status")
-			if !hidden && !regexp.MustCompile(`\b`+name+`\b`).Match(script) {
-				t.Errorf("the console lacks %s: see web/static/%s", s.name, file)
+			hidden := file != st.in.form && (s.secret || s.label == "status")
+			if !hidden && !regexp.MustCompile(`\b`+name+`\b`).MatchString(script) {
+				t.Errorf("the console lacks %s: see web/%s", s.name, file)
 			}
 		}
 	}

@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"encoding/json"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -41,8 +43,8 @@ func TestEverySettingHasItsFormat(t *testing.T) {
 		fillSetting(reflect.ValueOf(&s), index)
 		fillSetting(reflect.ValueOf(&all), index)
 		if _, got := s.newestSetting(); got != want {
-			t.Errorf("%s can be set at format %d, want %d: see newestSetting in server/queue/settings_check.go, "+
-				"or releasedSettings if a release has the setting", path, got, want)
+			t.Errorf("%s can be set at format %d, want %d: add a Feature to server/internal/metadata/format/format.go and a case to "+
+				"newestSetting in server/queue/settings_check.go, or add the setting to releasedSettings if a release has it", path, got, want)
 		}
 		var got format.Feature
 		for _, need := range spaces.Needs([]spaces.Entry{{Space: spaces.Queues, Key: "q", Value: encodeQueue(&Queue{Settings: s})}}) {
@@ -53,10 +55,31 @@ func TestEverySettingHasItsFormat(t *testing.T) {
 		}
 	}
 	if name, got := all.newestSetting(); got != newest {
-		t.Errorf("newestSetting returns %s although another setting needs format %d: put the newest case first", name, newest)
+		t.Errorf("newestSetting returns %s although another setting needs format %d: add the case of the newest setting at the top", name, newest)
 	}
 	for path := range released {
 		t.Errorf("%s is no longer stored, but clusters have it: restore it in server/queue/settings.go", path)
+	}
+}
+
+func TestEverySettingIsInTheFixture(t *testing.T) {
+	text, err := os.ReadFile("testdata/definition.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var fixture struct{ Settings map[string]any }
+	if err := json.Unmarshal(text, &fixture); err != nil {
+		t.Fatal(err)
+	}
+	for path := range storedSettings(reflect.TypeFor[Settings]()) {
+		var value any = fixture.Settings
+		for name := range strings.SplitSeq(path, ".") {
+			object, _ := value.(map[string]any)
+			value = object[name]
+		}
+		if value == nil {
+			t.Errorf("add %s to TestStoredDefinition, testdata/definition.json and DEFINITION.md in server/queue", path)
+		}
 	}
 }
 
