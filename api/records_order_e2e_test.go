@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -99,6 +100,35 @@ func TestOrderOfAKey(t *testing.T) {
 					t.Errorf("%s: %s, want %s", query, got, want)
 				}
 			}
+		}
+	}
+}
+
+// A lookup by time for each record of a frequent key would cost far more than a scan.
+func TestOrderOfAFrequentKey(t *testing.T) {
+	n := servertest.Start(t)
+	create(t, n, `{"name":"t","partitions":3,"configs":{"retention.ms":"-1"}}`)
+	rng := rand.New(rand.NewPCG(1, 2))
+	for batch := range 30 {
+		var lines strings.Builder
+		for i := batch * 100; i < batch*100+100; i++ {
+			fmt.Fprintf(&lines, `{"partition":%d,"timestamp":%d,"key":"%d","value":"%d"}`+"\n",
+				i%3, 1797465600000+10*i+rng.IntN(500), rng.IntN(10), i)
+		}
+		call(t, n, "POST /v1/topics/t/batches", []byte(lines.String()), header{"Content-Type", "application/x-ndjson"}).want(http.StatusOK)
+	}
+	for _, start := range []string{"from=earliest&limit=1000", "from=earliest&limit=7", "tail=700&limit=1000", "tail=700&limit=7"} {
+		var scanned [2]int64
+		var got [2][]string
+		for i, filter := range []string{"key=3", "where=key==%223%22"} {
+			records, _ := all(t, n, "/v1/topics/t/records?order=time&"+start+"&"+filter, func(pg searched) { scanned[i] += pg.Search.Bytes })
+			got[i] = values(records)
+		}
+		if len(got[0]) < 100 || !slices.Equal(got[0], got[1]) {
+			t.Errorf("%s: the key selects %v, and the expression %v", start, got[0], got[1])
+		}
+		if scanned[0] < scanned[1]*3/4 {
+			t.Errorf("%s: the key scans only %d of %d bytes, so it takes lookups", start, scanned[0], scanned[1])
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (r *Reader) request(ps *partitionState, offset int64, maxBytes int) server.
 	return server.ReadRequest{
 		Topic: ps.topic.Name, Partition: ps.partition, Offset: offset,
 		MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
-		Nearest: r.nearest(), Known: r.knownOffsets(ps), ByKey: byKey, Key: key,
+		Nearest: r.nearest(), Known: r.knownOffsets(ps), ByKey: byKey && offset >= ps.scanTo, Key: key,
 	}
 }
 

@@ -15,6 +15,10 @@ const (
 	// those records, but at least limitedFetchBytes.
 	expectedRecordBytes = 1 << 10
 	limitedFetchBytes   = 8 << 10
+	// Ranking one record with the time index costs about as much as scanning lookupBytes.
+	lookupBytes = 128 << 10
+	// minDenseRecords is the lowest number of a key's records for which a scan replaces lookups.
+	minDenseRecords = 8
 )
 
 // forwardIterator moves toward the end of a partition.
@@ -37,6 +41,7 @@ type forwardBuffer struct {
 	records heldRecords
 	rest    []byte // the batches after that
 	fetched int    // bytes of the fetch that rest is a part of
+	sparse  bool   // denseEnd has rejected that fetch
 }
 
 func (b *forwardBuffer) size() int { return b.records.size() + b.fetched }
@@ -115,18 +120,22 @@ func (it *forwardIterator) find(ctx context.Context) (findResult, error) {
 // records have the same order as in a read of all records. from is the position before the last seek.
 func (it *forwardIterator) rankOmitted(ctx context.Context, from int64) (result findResult, err error) {
 	m, ps := it.m, it.ps
+	var end, fetched int64
+	if it.skipped != nil {
+		end, fetched = it.skipped.NextOffset(), int64(it.skipped.Count)
+	} else {
+		end, fetched = it.records.offset()+1, 1
+	}
+	if end <= ps.scanTo { // a scan omits nothing
+		it.rankedTo = max(it.rankedTo, end)
+		return ready, nil
+	}
 	// The time index ranks from the log start, which gives the same result on every page. Records before a
 	// tail must not count, so that read ranks from its position, and its cursor stays before the omitted records.
 	var since int64
 	if m.r.opts.startsAtTail() {
 		back := max(ps.next-max(from, ps.offsets.LogStart), 0)
 		since, ps.next, m.r.search.offsets = it.rankedTo, ps.next-back, m.r.search.offsets-back
-	}
-	var end, fetched int64
-	if it.skipped != nil {
-		end, fetched = it.skipped.NextOffset(), int64(it.skipped.Count)
-	} else {
-		end, fetched = it.records.offset()+1, 1
 	}
 	if end-it.rankedTo > fetched {
 		if it.highest > m.ranks[m.heap[0]] { // the other partitions may end first, which saves the lookup
@@ -135,9 +144,34 @@ func (it *forwardIterator) rankOmitted(ctx context.Context, from int64) (result 
 		if it.highest, err = m.r.highestBefore(ctx, ps, since, end, it.highest); err != nil {
 			return atEnd, err
 		}
+		if scanTo, dense := it.denseEnd(); dense {
+			it.rankedTo, ps.scanTo, it.forwardBuffer = end, scanTo, forwardBuffer{}
+			m.r.ahead.drop(ps)
+			return bounded, nil
+		}
 	}
 	it.rankedTo = end
 	return ready, nil
+}
+
+// denseEnd returns the end of the key's buffered records, if scanning up to there costs less than a lookup for each
+// record. It assumes that the omitted records have the same size.
+func (it *forwardIterator) denseEnd() (end int64, dense bool) {
+	if it.sparse || it.skipped != nil {
+		return 0, false
+	}
+	count, size, end := int64(it.records.h.Count), int64(it.records.h.Size()), it.records.h.NextOffset()
+	for rest := it.rest; len(rest) > 0; {
+		batch, h, err := cutBatch(&rest)
+		if err != nil {
+			break
+		}
+		if hasData(&h) {
+			count, size, end = count+int64(h.Count), size+int64(len(batch)), h.NextOffset()
+		}
+	}
+	it.sparse = count < minDenseRecords || (end-it.records.offset())/count > lookupBytes*count/size
+	return end, !it.sparse
 }
 
 func (it *forwardIterator) seek(ctx context.Context) (found bool, err error) {
@@ -162,7 +196,8 @@ func (it *forwardIterator) seek(ctx context.Context) (found bool, err error) {
 			size := it.fetchSize()
 			it.m.r.readAheadOf(ctx, ps, ps.next, size, it.m.planMerge)
 			it.rest, err = it.m.r.fetch(ctx, ps, size)
-			if it.fetched = len(it.rest); err != nil || it.fetched == 0 {
+			it.fetched, it.sparse = len(it.rest), false
+			if err != nil || it.fetched == 0 {
 				return false, err
 			}
 		}

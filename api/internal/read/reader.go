@@ -110,6 +110,7 @@ type partitionState struct {
 	delivered bool // at least one record
 
 	schemasKnownTo int64 // search: the records below it were written before the decoder's last Refresh
+	scanTo         int64 // read by key: fetches below it return the records of all keys, see forwardIterator.denseEnd
 
 	prefetched  *server.TimeLookup // for the next firstSince
 	preloadedTo int64
