@@ -21,6 +21,7 @@ func TestSplitterIsLinear(t *testing.T) {
 		{"string", `{"a":"`, "x", true},
 		{"space", "[{}", " ", true},
 		{"element", "[\n[", "1,", true},
+		{"elements", "[", `{"a":1},`, false},
 		{"values on one line", "", `{"a":1}`, false},
 		{"truncated lines", "", "{\"a\":[\n{}\n", false},
 	} {

@@ -90,7 +90,11 @@ func (c *goChecker) compare(s *types.Struct, o object) {
 		return slices.ContainsFunc(fields, func(f jsonField) bool { return f.is(property) })
 	})
 	for _, f := range jsonFields(s) {
-		for property := range o.properties {
+		for property, schema := range o.properties {
+			if kind := jsonType(f.Type()); f.is(property) && f.Pos().IsValid() && kind != "" && !schema.Value.Type.Permits(kind) &&
+				(kind != "integer" || !schema.Value.Type.Permits("number")) {
+				c.Errorf("%s.%s in %s has the JSON type %s, but openapi.yaml has %v", c.names[s], f.name, goClient, kind, schema.Value.Type.Slice())
+			}
 			if child, ok := o.child(property); ok && f.is(property) && c.structIn(f.Type()) != nil {
 				c.compare(c.structIn(f.Type()), child)
 			}
@@ -115,6 +119,31 @@ func (c *goChecker) checkFields(s *types.Struct, schemas []object) {
 			c.Errorf("%s.%s in %s is decoded, but nothing reads it", name, field.Name(), goClient)
 		}
 	}
+}
+
+// jsonType returns the type that encoding/json gives a value, or "" if that depends on the value or on its methods.
+func jsonType(typ types.Type) string {
+	methods := types.NewMethodSet(types.NewPointer(typ))
+	for _, name := range []string{"MarshalJSON", "UnmarshalJSON", "MarshalText", "UnmarshalText"} {
+		if methods.Lookup(nil, name) != nil {
+			return ""
+		}
+	}
+	switch t := typ.Underlying().(type) {
+	case *types.Pointer:
+		return jsonType(t.Elem())
+	case *types.Struct, *types.Map:
+		return "object"
+	case *types.Slice:
+		if types.Identical(t.Elem(), types.Typ[types.Byte]) {
+			return "string"
+		}
+		return "array"
+	case *types.Basic:
+		kinds := map[types.BasicInfo]string{types.IsBoolean: "boolean", types.IsInteger: "integer", types.IsFloat: "number", types.IsString: "string"}
+		return kinds[t.Info()&^types.IsUnsigned]
+	}
+	return ""
 }
 
 type jsonField struct {

@@ -64,7 +64,7 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (name == "dist" || slices.Contains(skipped, entry.Name()) && entry.Name() != "testdata"):
+		case entry.IsDir() && (name == "dist" || isSkipped(name) && entry.Name() != "testdata"):
 			return fs.SkipDir
 		case !entry.Type().IsRegular() || name == "test/tidy/links_test.go":
 			return nil

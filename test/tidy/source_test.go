@@ -40,8 +40,11 @@ func (s source) lines() [][]byte {
 
 func (s source) line(pos token.Pos) int { return s.set.Position(pos).Line }
 
-// skipped are directories without source of ours.
-var skipped = []string{".git", "bin", "data", "data-cluster", "node_modules", "testdata", ".cache"}
+// isSkipped reports whether a directory, named relative to the root, has no source of ours.
+func isSkipped(dir string) bool {
+	return slices.Contains([]string{".git", "bin", "data", "data-cluster", ".cache"}, dir) ||
+		slices.Contains([]string{"node_modules", "testdata"}, filepath.Base(dir))
+}
 
 // sources are all Go files of the module and of modules nested in it, but
 // generated ones.
@@ -69,7 +72,7 @@ func parseAll() ([]source, error) {
 			return err
 		}
 		if entry.IsDir() {
-			if slices.Contains(skipped, entry.Name()) {
+			if dir, _ := filepath.Rel(root, path); isSkipped(dir) {
 				return filepath.SkipDir
 			}
 			return nil

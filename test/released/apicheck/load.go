@@ -26,7 +26,7 @@ type checkout struct {
 	module    string
 	sources   []txtar.File // of its library packages, named by import path and file name
 	fset      *token.FileSet
-	generated map[string]bool // by the name of a source
+	generated map[string]bool // from openapi.yaml, by the name of a source
 	// dependencies uses the standard library's importer, which always understands
 	// the export data of the installed toolchain.
 	dependencies types.Importer
@@ -109,7 +109,7 @@ func (c *checkout) typeCheck(sources []txtar.File) (*apidiff.Module, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.generated[s.Name] = ast.IsGenerated(file)
+		c.generated[s.Name] = ast.IsGenerated(file) && strings.HasSuffix(s.Name, ".gen.go")
 		path := filepath.ToSlash(filepath.Dir(s.Name))
 		l.files[path] = append(l.files[path], file)
 	}
