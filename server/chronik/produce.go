@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/csvjson"
@@ -171,6 +172,9 @@ func parseHeaders(flags []string) (headers []client.Header, err error) {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
 			return nil, usagef("--header %q: use NAME=VALUE", h)
+		}
+		if !utf8.ValidString(name) {
+			return nil, usagef("--header %q: the name must be UTF-8", h)
 		}
 		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
