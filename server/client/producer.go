@@ -30,7 +30,7 @@ var ErrStopped = errors.New("the producer has stopped, because an earlier record
 type ProducerOptions struct {
 	Linger      time.Duration // how long a record waits for others; default 5ms
 	BufferBytes int64         // the size of unacknowledged records at which Send waits; default 16 MiB
-	// StopOnFailure stops the producer for good at its first failure, even an invalid record, so that no later batch is stored.
+	// StopOnFailure stops the producer for good when a record that Send has accepted fails, so that no later batch is stored.
 	StopOnFailure bool
 }
 

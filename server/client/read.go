@@ -33,7 +33,7 @@ type ReadOptions struct {
 }
 
 // Read iterates over the records up to the end of the topic. An error is the last element.
-// [AppOptions.OnError] gets each [Missed] range, and a node's warning that the read may skip records.
+// [AppOptions.OnError] gets each [Missed] range that a page reports, and a node's warning that the read may skip records.
 func (t *TopicHandle) Read(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
 	return t.records(ctx, nil, o, false)
 }

@@ -28,7 +28,7 @@ export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks
    * listener or the client's, the producer continues after a failed batch without a `flush`.
    */
   onError?: ErrorListener | undefined;
-  /** Stops the producer for good at its first failure, even an invalid record, so that no later batch is stored. */
+  /** Stops the producer for good when a record that `send` has accepted fails, so that no later batch is stored. */
   stopOnFailure?: boolean | undefined;
 }
 

@@ -226,7 +226,7 @@ class Topic:
             max_buffer_bytes: The size of unacknowledged records at which send() waits.
             on_error: Gets the first error of each batch that has failed, and must not wait for the producer. The default
                 is the client's.
-            stop_on_failure: Stop for good at the first failure, even an invalid record, so that no later batch is stored.
+            stop_on_failure: Stop for good when a record that send() has accepted fails, so that no later batch is stored.
         """
         return Producer(
             self._transport,
