@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
 const (
@@ -295,7 +296,7 @@ func (l *memLock) Close() error {
 	return nil
 }
 
-// HeapBytes is the memory that the contents of the files occupy, so that a test for leaks can exclude it. That includes
+// HeapBytes is the memory that the files occupy, so that a test for leaks can exclude it. That includes
 // what a crash may bring back, but not a removed file that only a handle keeps.
 func (m *Mem) HeapBytes() int64 {
 	m.mu.RLock()
@@ -308,7 +309,7 @@ func (n *memNode) heapBytes(counted map[*memNode]bool) int64 {
 		return 0
 	}
 	counted[n] = true
-	size := int64(cap(n.data) + cap(n.synced))
+	size := int64(cap(n.data) + cap(n.synced) + int(unsafe.Sizeof(*n)))
 	for _, op := range n.writes {
 		size += int64(cap(op.data))
 	}
@@ -321,7 +322,7 @@ func (n *memNode) heapBytes(counted map[*memNode]bool) int64 {
 		}
 	}
 	for _, c := range n.dir.changes {
-		size += c.node.heapBytes(counted)
+		size += c.node.heapBytes(counted) + int64(unsafe.Sizeof(c)) + int64(len(c.name))
 	}
 	return size
 }

@@ -42,6 +42,7 @@ func (c memChange) apply(entries map[string]*memNode) {
 
 // change applies c to dir; the caller counts references.
 func (m *Mem) change(dir *memNode, c memChange) {
+	c.name = strings.Clone(c.name) // it would keep its whole path in memory
 	c.apply(dir.dir.entries)
 	dir.dir.changes = append(dir.dir.changes, c)
 	dir.modTime = m.tick()
