@@ -133,6 +133,28 @@ func TestOrderOfAFrequentKey(t *testing.T) {
 	}
 }
 
+func TestOrderOfAKeyAmongLargeRecords(t *testing.T) {
+	n := servertest.Start(t)
+	create(t, n, `{"name":"t","partitions":2}`)
+	large := strings.Repeat("x", 8<<10)
+	for range 20 {
+		var lines strings.Builder
+		for i := range 82 {
+			key, value := "other", large
+			if i >= 80 {
+				key, value = "k", "v"
+			}
+			fmt.Fprintf(&lines, `{"partition":%d,"key":%q,"value":%q}`+"\n", i%2, key, value)
+		}
+		call(t, n, "POST /v1/topics/t/batches", []byte(lines.String()), header{"Content-Type", "application/x-ndjson"}).want(http.StatusOK)
+	}
+	var scanned int64
+	records, _ := all(t, n, "/v1/topics/t/records?order=time&key=k&from=earliest", func(pg searched) { scanned += pg.Search.Bytes })
+	if len(records) != 40 || scanned > 2<<20 {
+		t.Errorf("%d records after scanning %d bytes of 13 MB", len(records), scanned)
+	}
+}
+
 // The past by time, then what comes as it comes.
 func TestOrderThenLive(t *testing.T) {
 	n := servertest.Start(t)

@@ -166,7 +166,9 @@ func (p *aheadPlan) add(ps *partitionState, offset int64, maxBytes int) {
 	if p.r.sharesPage() { // the size of a turn follows the records that are fetched meanwhile
 		maxBytes = min(2*maxBytes, FetchBytes)
 	}
-	if req := p.r.request(ps, offset, maxBytes); p.r.engine.Broker.remoteReads.IsRemote(req) {
+	req := p.r.request(ps, offset, maxBytes)
+	sameKind := len(p.parts) == 0 || req.ByKey == p.list.Reads[0].Request.ByKey // a list is read either by key or completely
+	if sameKind && p.r.engine.Broker.remoteReads.IsRemote(req) {
 		p.list.Reads, p.parts = append(p.list.Reads, server.RemoteRead{Request: req}), append(p.parts, ps)
 	}
 }

@@ -161,6 +161,25 @@ func TestKeyInOnePartitionTakesNoLookups(t *testing.T) {
 	}
 }
 
+// A leader applies the first request's ByKey to the whole list, so a scan in a list by key would omit records.
+func TestReadAheadDoesNotMixScansAndReadsByKey(t *testing.T) {
+	for _, scans := range [][]bool{{true, false, true}, {false, true, false}} {
+		b := newDistantBroker(t, 3)
+		r := b.engineOf(combiningBroker{b}).newReader(keyByTime(10))
+		plan, topic := aheadPlan{r: r}, r.addTopic(b.topics[0])
+		for p, scan := range scans {
+			ps := &partitionState{topicState: topic, partition: int32(p)}
+			if scan {
+				ps.scanTo = 10
+			}
+			plan.add(ps, 0, 100)
+		}
+		if len(plan.parts) != 2 || plan.parts[1].partition != 2 {
+			t.Errorf("with the scans %v, the list is %+v, want partitions 0 and 2", scans, plan.list.Reads)
+		}
+	}
+}
+
 // The next page ranks from its cursor, so that must not pass omitted records before the merge does.
 func TestCursorOfAKeysTailStaysBeforeOmittedRecords(t *testing.T) {
 	b := newDistantBroker(t, 2)

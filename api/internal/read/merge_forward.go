@@ -33,6 +33,9 @@ type forwardIterator struct {
 	unranked bool
 	rankedTo int64          // in a read by key, highest covers the records of the read before this offset
 	skipped  *record.Header // of the next batch, if the search has ruled it out
+
+	keyGap      int64 // the average distance in offsets between a key's records that began the last scan
+	offsetBytes int64 // the bytes for each offset in the last fetch of a scan
 }
 
 // forwardBuffer is the data that a forwardIterator holds.
@@ -155,7 +158,7 @@ func (it *forwardIterator) rankOmitted(ctx context.Context, from int64) (result 
 }
 
 // denseEnd returns the end of the key's buffered records, if scanning up to there costs less than a lookup for each
-// record. It assumes that the omitted records have the same size.
+// record. Until a scan has measured the omitted records, it assumes that they have the size of the key's records.
 func (it *forwardIterator) denseEnd() (end int64, dense bool) {
 	if it.sparse || it.skipped != nil {
 		return 0, false
@@ -170,7 +173,8 @@ func (it *forwardIterator) denseEnd() (end int64, dense bool) {
 			count, size, end = count+int64(h.Count), size+int64(len(batch)), h.NextOffset()
 		}
 	}
-	it.sparse = count < minDenseRecords || (end-it.records.offset())/count > lookupBytes*count/size
+	it.keyGap = (end - it.records.offset()) / count
+	it.sparse = count < minDenseRecords || it.keyGap*max(size/count, it.offsetBytes) > lookupBytes
 	return end, !it.sparse
 }
 
@@ -200,9 +204,21 @@ func (it *forwardIterator) seek(ctx context.Context) (found bool, err error) {
 			if err != nil || it.fetched == 0 {
 				return false, err
 			}
+			it.measureScan()
 		}
 	}
 	return false, nil
+}
+
+// measureScan ends a scan after the current fetch if the omitted records are too large for it.
+func (it *forwardIterator) measureScan() {
+	if ps := it.ps; ps.next < ps.scanTo {
+		end := endOf(it.rest)
+		it.offsetBytes = int64(it.fetched) / max(end-ps.next, 1)
+		if it.keyGap*it.offsetBytes > lookupBytes {
+			ps.scanTo = min(ps.scanTo, end)
+		}
+	}
 }
 
 func (it *forwardIterator) fetchSize() int {
