@@ -91,7 +91,7 @@ class Producer(runtime.Closable):
     Create it with Topic.producer. An invalid record fails alone. If a request is denied, or still fails after the client's
     retry_for, the records that wait behind it fail too, so that they do not overtake it. With an on_error, the producer reports
     that and continues. Without one, send() raises until flush() or result() has reported the failure.
-    With stop_on_failure, send() always raises after the first failure.
+    With stop_on_failure, send() always raises after an accepted record has failed.
     """
 
     def __init__(
