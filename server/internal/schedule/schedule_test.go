@@ -45,7 +45,7 @@ func TestZoneSuggestions(t *testing.T) {
 
 // A later release must recognize the records of this one's open intents.
 func TestStoredDefinitionAndItsKey(t *testing.T) {
-	value, err := os.ReadFile("timetable/testdata/definition.json")
+	value, err := os.ReadFile("../spec/timetable/testdata/definition.json")
 	if err != nil {
 		t.Fatal(err)
 	}
