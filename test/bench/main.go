@@ -24,22 +24,15 @@ package main
 import (
 	"context"
 	"flag"
-	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
-}
+func main() { proc.Main("bench", run) }
 
-func run(ctx context.Context, args []string) error {
+func run(ctx context.Context) error {
+	args := os.Args[1:]
 	if len(args) > 0 {
 		switch args[0] {
 		case "noop":

@@ -20,20 +20,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "realrun:", err)
-		os.Exit(1)
-	}
-}
+func main() { proc.Main("realrun", run) }
 
 func run(ctx context.Context) error {
 	binary := flag.String("chronik", "bin/chronik", "the binary to run")

@@ -13,19 +13,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
-	"os/signal"
-	"syscall"
+
+	"github.com/chroniklog/chronik/test/internal/proc"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "tracedemo:", err)
-		os.Exit(1)
-	}
-}
+func main() { proc.Main("tracedemo", run) }
 
 func run(ctx context.Context) error {
 	var d demo
