@@ -44,10 +44,7 @@ func (p *partitionRequest) Set(name, v string) (err error) {
 // parsePartitionRequest reads the path and the query, which may have the known parameters.
 func (s *Server) parsePartitionRequest(r *http.Request, known ...string) (p *partitionRequest, err error) {
 	p = &partitionRequest{known: known, n: partition.NoOffset, now: s.now}
-	if p.topic, err = request.PathTopic(r); err != nil {
-		return nil, err
-	}
-	if p.partition, err = request.PathPartition(r); err != nil {
+	if p.topic, p.partition, err = request.PathTopicPartition(r); err != nil {
 		return nil, err
 	}
 	return p, request.ParseQuery(r.URL.RawQuery, p)

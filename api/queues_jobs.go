@@ -65,10 +65,7 @@ func (s *Server) queueForJobs(w http.ResponseWriter, r *http.Request, name strin
 
 // jobOfPath returns the queue and the job that a path names.
 func (s *Server) jobOfPath(w http.ResponseWriter, r *http.Request, name string) (q *queue.Queue, id queue.JobID, err error) {
-	if id.Topic, err = request.PathTopic(r); err != nil {
-		return nil, id, err
-	}
-	if id.Partition, err = request.PathPartition(r); err != nil {
+	if id.Topic, id.Partition, err = request.PathTopicPartition(r); err != nil {
 		return nil, id, err
 	}
 	offset, err := request.PathParam(r, "offset")

@@ -92,11 +92,7 @@ func (o *oneRecord) Emit(_ string, _ int32, rec *record.Record) (size int, more 
 
 // readRecord responds with the record at an offset.
 func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
-	name, err := request.PathTopic(r)
-	if err != nil {
-		return err
-	}
-	number, err := request.PathPartition(r)
+	name, number, err := request.PathTopicPartition(r)
 	if err != nil {
 		return err
 	}

@@ -23,11 +23,7 @@ const (
 
 // readPartition reads one partition.
 func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
-	name, err := request.PathTopic(r)
-	if err != nil {
-		return err
-	}
-	number, err := request.PathPartition(r)
+	name, number, err := request.PathTopicPartition(r)
 	if err != nil {
 		return err
 	}

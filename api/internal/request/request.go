@@ -48,6 +48,14 @@ func PathPartition(r *http.Request) (int32, error) {
 	return ParsePartition(v)
 }
 
+// PathTopicPartition returns the {topic} and the {partition} of the path.
+func PathTopicPartition(r *http.Request) (topic string, partition int32, err error) {
+	if topic, err = PathTopic(r); err == nil {
+		partition, err = PathPartition(r)
+	}
+	return topic, partition, err
+}
+
 // ParsePartition reads a partition number: decimal digits, 0 to 2³¹−1.
 func ParsePartition(v string) (int32, error) {
 	n, err := ParseDigits("partition", v, math.MaxInt32)
