@@ -111,7 +111,7 @@ func TestRecordFlagsKeepBytes(t *testing.T) {
 	must(t, "v\xe9\n", "produce", "t", "-k", "caf\xe9", "-H", "h=\xff")
 	must(t, "", "schedule", "create", "s", "--cron", "@yearly", "--paused", "-t", "t", "--key=caf\xe9", "--value", "v\xe9", "-Hh=\xff")
 	must(t, "", "schedule", "run", "s")
-	refused(t, "the name must be UTF-8", "produce", "t", "-H", "n\xff=1")
+	refused(t, "with a name in UTF-8", "produce", "t", "-H", "n\xff=1")
 	got := must(t, "", "consume", "t", "-k", "caf\xe9", "-o", "json")
 	for _, part := range []string{`"key":"Y2Fm6Q=="`, `"value":"duk="`, `"/w=="`} {
 		if strings.Count(got, part) != 2 || strings.Count(got, "\n") != 2 {

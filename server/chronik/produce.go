@@ -170,11 +170,8 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 func parseHeaders(flags []string) (headers []client.Header, err error) {
 	for _, h := range flags {
 		name, value, ok := strings.Cut(h, "=")
-		if !ok || name == "" {
-			return nil, usagef("--header %q: use NAME=VALUE", h)
-		}
-		if !utf8.ValidString(name) {
-			return nil, usagef("--header %q: the name must be UTF-8", h)
+		if !ok || name == "" || !utf8.ValidString(name) {
+			return nil, usagef("--header %q: use NAME=VALUE, with a name in UTF-8", h)
 		}
 		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
