@@ -34,7 +34,8 @@ func startUncommitted(t *testing.T) uncommitted {
 	disk := vfs.NewFault(vfs.NewMem())
 	c := uncommitted{diskCluster: &diskCluster{t: t, Cluster: StartCluster(t, 3, WithNetwork(new(Network)), PerNode(func(id int32) []Option {
 		if id == 1 {
-			return []Option{WithFS(disk)}
+			// The tests cover the time before a leader notices that it is cut off, which is otherwise too short to rely on.
+			return []Option{WithFS(disk), WithMutation(server.Mutation{AcknowledgesWithoutLease: true})}
 		}
 		return []Option{WithFS(vfs.NewMem())}
 	}))}}
