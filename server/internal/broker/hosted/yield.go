@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -44,6 +45,7 @@ func (h *Replicas) Yield(ctx context.Context, cmd meta.Command) {
 func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
+	h.awaitLeadership(ctx, ids)
 	inFlight := make([]<-chan struct{}, 0, len(ids))
 	for _, id := range ids {
 		e, p, err := h.cache.PartitionByID(id)
@@ -59,6 +61,20 @@ func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
 		if !wake.Wait(ctx, done) {
 			return
 		}
+	}
+}
+
+// awaitLeadership catches up with the metadata if the proposer knows of a leadership that this node has not applied yet.
+// The node would otherwise begin to lead after the preparation, and be replaced without storing its locks.
+func (h *Replicas) awaitLeadership(ctx context.Context, ids []plog.ID) {
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout/2)
+	defer cancel()
+	ledElsewhere := func(id plog.ID) bool {
+		_, p, err := h.cache.PartitionByID(id)
+		return err != nil || p.State().Leader != h.o.Node
+	}
+	if slices.ContainsFunc(ids, ledElsewhere) && h.meta.AwaitCommitted(ctx) == nil {
+		_ = h.meta.AwaitApplied(ctx) // after a timeout, the partitions that it leads are still prepared
 	}
 }
 
