@@ -133,7 +133,7 @@ func traceScript(t *testing.T, trace *strings.Builder, script []error) {
 	} {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(server.TrackWrites(t.Context()))
-		began, attempts := time.Now(), []string{}
+		began, attempts, returned := time.Now(), []string{}, make(chan struct{})
 		c.send = func(ctx context.Context, _ []byte) ([]byte, error) {
 			deadline, _ := ctx.Deadline()
 			err := script[min(len(attempts), len(script)-1)]
@@ -144,10 +144,14 @@ func traceScript(t *testing.T, trace *strings.Builder, script []error) {
 				err = ctx.Err()
 			case context.Canceled:
 				cancel()
+				if request.name == "admit" { // another goroutine sends it, whose result would race with the cancellation
+					<-returned
+				}
 			}
 			return []byte(`{"Groups":[{}],"Admitted":[{}],"Visible":true}`), err
 		}
 		err := request.run()
+		close(returned)
 		fmt.Fprintf(trace, "\t%s %v, took %s, written %t: %v\n", request.name, attempts, time.Since(began), server.MayHaveWritten(ctx), err)
 		cancel()
 	}
