@@ -164,9 +164,10 @@ func (m *simulation) receive() {
 		r.holder, r.lockedTo = m.state.Lock(&req, r.Offset), m.now+int64(m.cfg.Lock)
 		r.deliveries, r.leases = r.deliveries+1, append(r.leases, r.holder)
 		m.receipts = append(m.receipts, Ack{First: r.Offset, Last: r.Offset, Lease: r.holder})
-	}
-	if locked := m.state.Status().Locked; locked > int64(m.cfg.MaxLocked) {
-		m.fail("%d records are locked", locked)
+		// Only a new lock must fit. A new leader keeps all stored locks, because their workers may still be running.
+		if locked := m.state.Status().Locked; locked > int64(m.cfg.MaxLocked) {
+			m.fail("%d records are locked", locked)
+		}
 	}
 }
 
