@@ -49,6 +49,14 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 	return b.topics.AddPartitions(ctx, name, g)
 }
 
+// CheckGrowth returns the error with which AddPartitions would reject g, and changes nothing.
+func (b *Broker) CheckGrowth(name string, g Growth) error { return b.topics.CheckGrowth(name, g) }
+
+// SetReplicationFactor starts the reassignments that give each partition of a topic that many replicas.
+func (b *Broker) SetReplicationFactor(ctx context.Context, topic string, factor int, throttle int64, validateOnly bool) error {
+	return b.cluster.SetReplicationFactor(ctx, topic, factor, throttle, validateOnly)
+}
+
 // EnsureInternalTopic returns an internal topic, and creates it if it does not exist.
 func (b *Broker) EnsureInternalTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
 	return b.topics.EnsureInternalTopic(ctx, spec)

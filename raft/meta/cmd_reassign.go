@@ -265,3 +265,21 @@ func (c *RaiseTopic) apply(s *step) Result {
 	}
 	return r
 }
+
+// FixReplication makes a topic's replication factor explicit, so that it is no longer raised as brokers join.
+type FixReplication struct{ ID ID }
+
+func (*FixReplication) kind() kind          { return kindFixReplication }
+func (c *FixReplication) encode(e *encoder) { e.id(c.ID) }
+func (c *FixReplication) decode(d *decoder) { c.ID = d.id() }
+
+func (c *FixReplication) apply(s *step) Result {
+	t := s.topics[c.ID]
+	if t == nil {
+		return reject(ErrUnknownTopic, "id %x", c.ID)
+	}
+	t.RFExplicit = true
+	s.saveTopic(t)
+	s.emit(ConfigChanged{TopicID: t.ID, Topic: t.Name})
+	return Result{}
+}

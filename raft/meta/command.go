@@ -49,6 +49,7 @@ const (
 	kindRetireTopic
 	kindRaiseEpochs
 	kindCopyProducers
+	kindFixReplication
 	kindEnd
 )
 
@@ -86,6 +87,7 @@ var commands = [kindEnd]struct {
 	kindRetireTopic:         {RetireVersion, func() Command { return new(RetireTopic) }},
 	kindRaiseEpochs:         {StandbyVersion, func() Command { return new(RaiseEpochs) }},
 	kindCopyProducers:       {StandbyVersion, func() Command { return new(CopyProducers) }},
+	kindFixReplication:      {fixReplicationVersion, func() Command { return new(FixReplication) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -58,6 +58,7 @@ func everyCommand() []Command {
 		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
 		&RetireTopic{ID: id, Description: []byte{1}},
 		&RaiseEpochs{ID: id, Epoch: 3, Emptied: []int32{1}},
+		&FixReplication{ID: id},
 		&CopyProducers{RestoreProducers{Next: 2, Names: []Producer{{Name: "a", ID: 1, ExpiresMs: 3}}}},
 		&Batch{},
 	}
@@ -150,6 +151,8 @@ func genCommand(t *rapid.T) Command {
 		return &CreateTopic{ID: id, Name: name, Assignments: lists.Draw(t, "lists"), RFExplicit: rapid.Bool().Draw(t, "rf")}
 	case kindDeleteTopic:
 		return &DeleteTopic{ID: id}
+	case kindFixReplication:
+		return &FixReplication{ID: id}
 	case kindRaiseEpochs:
 		return &RaiseEpochs{ID: id, Epoch: small("epoch")}
 	case kindCopyProducers:

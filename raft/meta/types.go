@@ -36,7 +36,7 @@ type Topic struct {
 	Name       string
 	Configs    map[string]string // only the configs that were set explicitly
 	Partitions []Partition
-	// RFExplicit is true if the creator chose the replication factor. Otherwise the
+	// RFExplicit is true if a user chose the replication factor. Otherwise the
 	// factor is raised as brokers join.
 	RFExplicit bool
 	Internal   bool

@@ -58,6 +58,8 @@ type Topic struct {
 	Configs           map[string]string // only those that were set
 	Internal          bool
 	CreatedAt         time.Time
+	// AutomaticReplication means that nobody has chosen ReplicationFactor, so it is raised as nodes join.
+	AutomaticReplication bool
 }
 
 // PartitionInfo is one partition's metadata, and its offsets if this node knows them.

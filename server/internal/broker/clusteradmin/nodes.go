@@ -94,18 +94,23 @@ func (a *Admin) planDrain(id domain.NodeID) (moves []meta.Move, err error) {
 	return moves, metalog.Translate(err)
 }
 
-// moveReplicas proposes the reassignments and waits until they are visible on this node. It
-// skips topics that are deleted meanwhile.
+// moveReplicas starts to move all replicas off a node.
 func (a *Admin) moveReplicas(ctx context.Context, id domain.NodeID, throttle int64) error {
 	moves, err := a.planDrain(id) // again, because the metadata may have changed since the drain started
 	if err != nil {
 		return err
 	}
+	return a.proposeMoves(ctx, moves, throttle, "drained_node", id)
+}
+
+// proposeMoves proposes reassignments and waits until they are visible on this node. It skips topics that are
+// deleted meanwhile. subject has the attributes of a warning in the log.
+func (a *Admin) proposeMoves(ctx context.Context, moves []meta.Move, throttle int64, subject ...any) error {
 	targets := make([][]domain.NodeID, len(moves))
 	for i, m := range moves {
 		targets[i] = m.Target
 	}
-	a.nodes.WarnUnderSpread(targets, "drained_node", id)
+	a.nodes.WarnUnderSpread(targets, subject...)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(reassignParallel)
 	for _, m := range moves {

@@ -1,6 +1,7 @@
 package clusteradmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -31,11 +34,76 @@ func (a *Admin) ReassignThrottled(
 	if err := a.checkTarget(e, part, replicas); err != nil {
 		return domain.PartitionInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
+	// The controller would add a removed replica again, and copy the whole partition to it.
+	if e.Topic.AutomaticReplication && len(replicas) < len(part.State().Assigned()) && len(replicas) < a.automaticFactor(&e.Topic) {
+		if !a.meta.AwaitAllowed(ctx, format.FixedReplication) {
+			a.o.Logger.Warn("a reassignment to fewer replicas will be undone, because some nodes are not upgraded", "topic", topic, "partition", p)
+		} else if err := a.meta.ProposeAndAwait(ctx, op, &meta.FixReplication{ID: e.Topic.ID}); err != nil {
+			return domain.PartitionInfo{}, err
+		}
+	}
 	cmd := &meta.ReassignPartition{TopicID: e.Topic.ID, Partition: p, Target: replicas, Throttle: throttle}
 	if err := a.proposeHandover(ctx, op, cmd); err != nil {
 		return domain.PartitionInfo{}, err
 	}
 	return a.replicas.Partition(ctx, topic, p)
+}
+
+// automaticFactor is the replication factor to which the controller raises a topic if there are enough nodes.
+func (a *Admin) automaticFactor(t *domain.Topic) int {
+	const standard = 3
+	if t.Internal {
+		return max(int(a.o.Replication), standard)
+	}
+	return cmp.Or(int(a.o.Replication), standard)
+}
+
+// SetReplicationFactor starts the reassignments that give each partition of a topic that many replicas, and makes
+// the factor explicit. A retry completes a call that has failed halfway. With validateOnly, nothing is changed.
+func (a *Admin) SetReplicationFactor(ctx context.Context, topic string, factor int, throttle int64, validateOnly bool) error {
+	e, err := a.cache.Topic(topic)
+	if err != nil {
+		return err
+	}
+	op := fmt.Sprintf("change the replication factor of %q", topic)
+	if err := checkFactor(e, factor); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if e.Topic.AutomaticReplication && !a.meta.AwaitAllowed(ctx, format.FixedReplication) {
+		return fmt.Errorf("%s: %w: %s", op, domain.ErrInvalidReplication, a.meta.ExplainUpgrade(ctx))
+	}
+	moves, err := a.planResize(&e.Topic, factor)
+	if err == nil && !validateOnly && e.Topic.AutomaticReplication {
+		if err = a.meta.ProposeAndAwait(ctx, op, &meta.FixReplication{ID: e.Topic.ID}); err == nil {
+			moves, err = a.planResize(&e.Topic, factor) // again, because the controller may have raised the factor until now
+		}
+	}
+	if err != nil || validateOnly {
+		return err
+	}
+	return a.proposeMoves(ctx, moves, throttle, "topic", topic)
+}
+
+func (a *Admin) planResize(topic *domain.Topic, factor int) (moves []meta.Move, err error) {
+	a.meta.View(func(img *meta.Image) {
+		if t, exists := img.TopicByID(topic.ID); exists {
+			moves, err = meta.Resize(img, t, factor)
+		} else {
+			err = fmt.Errorf("%w: %q", domain.ErrUnknownTopic, topic.Name)
+		}
+	})
+	return moves, metalog.Translate(err)
+}
+
+// checkFactor validates a number of replicas for the partitions of a topic.
+func checkFactor(e *hosted.TopicEntry, factor int) error {
+	if factor < 1 || factor > meta.MaxReplicas {
+		return fmt.Errorf("%w: %d replicas: expected 1 to %d", domain.ErrInvalidReplication, factor, meta.MaxReplicas)
+	}
+	if _, err := topicconfig.Change(e.Topic.Configs, nil, int32(factor)); err != nil {
+		return fmt.Errorf("%w: %w", domain.ErrInvalidReplication, err)
+	}
+	return nil
 }
 
 // CancelReassign reverts a reassignment that is in progress, and does nothing if there is
@@ -59,9 +127,6 @@ func (a *Admin) CancelReassign(ctx context.Context, topic string, p int32) (doma
 
 // checkTarget validates the target replicas of a reassignment.
 func (a *Admin) checkTarget(e *hosted.TopicEntry, p *hosted.PartitionEntry, replicas []domain.NodeID) error {
-	if len(replicas) == 0 || len(replicas) > meta.MaxReplicas {
-		return fmt.Errorf("%w: %d replicas: expected 1 to %d", domain.ErrInvalidReplication, len(replicas), meta.MaxReplicas)
-	}
 	for i, id := range replicas {
 		n, err := a.Node(id)
 		switch {
@@ -73,10 +138,7 @@ func (a *Admin) checkTarget(e *hosted.TopicEntry, p *hosted.PartitionEntry, repl
 			return fmt.Errorf("%w: node %d is down and cannot replicate the partition", domain.ErrNodeState, id)
 		}
 	}
-	if _, err := topicconfig.Change(e.Topic.Configs, nil, int32(len(replicas))); err != nil {
-		return fmt.Errorf("%w: %w", domain.ErrInvalidReplication, err)
-	}
-	return nil
+	return checkFactor(e, len(replicas))
 }
 
 // movingTimeout limits Moving's requests to the leaders.

@@ -35,7 +35,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
-			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(),
+			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), AutomaticReplication: !t.RFExplicit,
 		},
 		Values: values,
 		Limits: domain.TopicLimits{

@@ -84,6 +84,31 @@ func (a *Admin) CheckConfigsAllowed(ctx context.Context, configs map[string]stri
 	return nil
 }
 
+// CheckGrowth returns the error with which AddPartitions would reject g, and changes nothing.
+func (a *Admin) CheckGrowth(name string, g domain.Growth) error {
+	e, err := a.cache.Topic(name)
+	if err != nil {
+		return err
+	}
+	if err := a.checkGrowth(e, g); err != nil {
+		return fmt.Errorf("add partitions to %q: %w", name, err)
+	}
+	return nil
+}
+
+func (a *Admin) checkGrowth(e *hosted.TopicEntry, g domain.Growth) error {
+	t := &e.Topic
+	if t.Internal { // its keys would map to other partitions
+		return domain.ErrReservedTopic
+	}
+	if err := cmp.Or(a.checkNotMirrored(e), a.checkPartitions(t.Name, t.Partitions, g.Total)); err != nil || g.Total == t.Partitions {
+		return err
+	}
+	limits := e.Limits
+	limits.Addressed = a.topicMeta.Addressed(t.ID) // the cache may be older
+	return limits.CheckGrowth(t.Name, g)
+}
+
 // checkPartitions validates a change of a topic's partition count.
 func (a *Admin) checkPartitions(name string, from, to int32) error {
 	switch {

@@ -141,6 +141,7 @@ func (a *Admin) createTopic(ctx context.Context, id domain.TopicID, spec domain.
 	if spec.ValidateOnly {
 		return domain.Topic{
 			Name: spec.Name, Partitions: int32(len(assignment)), ReplicationFactor: int16(rf), Configs: cmd.Configs,
+			AutomaticReplication: !cmd.RFExplicit,
 		}, nil
 	}
 	if err := a.disk.CheckDiskSpace(); err != nil {
@@ -298,19 +299,11 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 		return domain.Topic{}, err
 	}
 	op := fmt.Sprintf("add partitions to %q", name)
-	if e.Topic.Internal { // its keys would map to other partitions
-		return domain.Topic{}, fmt.Errorf("%s: %w", op, domain.ErrReservedTopic)
-	}
-	if err := cmp.Or(a.checkNotMirrored(e), a.checkPartitions(name, e.Topic.Partitions, g.Total)); err != nil {
+	if err := a.checkGrowth(e, g); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if g.Total == e.Topic.Partitions {
 		return e.Topic, nil
-	}
-	limits := e.Limits
-	limits.Addressed = a.topicMeta.Addressed(e.Topic.ID) // the cache may be older
-	if err := limits.CheckGrowth(name, g); err != nil {
-		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if err := a.disk.CheckDiskSpace(); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -334,7 +327,7 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 		}
 	}
 	// A former source may have had these partitions, and its receipts have lower epochs.
-	if epoch := limits.Takeovers.Epoch(); err == nil && epoch > 0 && !limits.Standby {
+	if epoch := e.Limits.Takeovers.Epoch(); err == nil && epoch > 0 && !e.Limits.Standby {
 		err = a.meta.RaiseEpochs(ctx, e.Topic.ID, epoch)
 	}
 	if err == nil {

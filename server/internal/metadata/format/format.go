@@ -133,6 +133,11 @@ const (
 	Standbys Feature = meta.StandbyVersion
 	// StoredLocks are the pages with locks in the delivery state, which an older leader would delete.
 	StoredLocks Feature = 9
+	// FixedReplication comes with the FixReplication command.
+	FixedReplication Feature = 9
+	// CopiedStates are delivery states that are written before their queue is defined. An older node could not
+	// read the original without fencing its leader, and might delete the copy as obsolete.
+	CopiedStates Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.
