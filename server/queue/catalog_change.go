@@ -29,20 +29,23 @@ func (c *Catalog) Configure(ctx context.Context, name string, change func(curren
 	if err := CheckName(name); err != nil {
 		return nil, false, err
 	}
-	return c.update(ctx, name, func(ctx context.Context, old *Queue) (*Queue, error) {
-		var current *Settings
-		if old != nil {
-			current = new(old.Settings.clone())
-		}
-		s, err := change(current)
-		if err != nil {
-			return nil, err
-		}
-		if old != nil && old.Settings.Where != "" && !old.Settings.Paused && (s.Where != old.Settings.Where || s.Paused) && c.filterEnds != nil {
-			c.filterEnds(ctx, old)
-		}
-		return c.withSettings(ctx, name, old, s)
-	})
+	return c.update(ctx, name, func(ctx context.Context, old *Queue) (*Queue, error) { return c.changedBy(ctx, name, old, change) })
+}
+
+// changedBy returns the next version of old, which may be nil.
+func (c *Catalog) changedBy(ctx context.Context, name string, old *Queue, change func(current *Settings) (Settings, error)) (*Queue, error) {
+	var current *Settings
+	if old != nil {
+		current = new(old.Settings.clone())
+	}
+	s, err := change(current)
+	if err != nil {
+		return nil, err
+	}
+	if old != nil && old.Settings.Where != "" && !old.Settings.Paused && (s.Where != old.Settings.Where || s.Paused) && c.filterEnds != nil {
+		c.filterEnds(ctx, old)
+	}
+	return c.withSettings(ctx, name, old, s)
 }
 
 // Validate returns the error with which Configure would reject s, and changes nothing.

@@ -17,7 +17,8 @@ type Queue struct {
 	Settings  Settings  `json:"settings"`
 	// Subscriptions has an entry for each of Settings.Topics.
 	Subscriptions map[string]Subscription `json:"subscriptions,omitempty"`
-	// Generation increases when a topic is added or removed, and with each reset. No other generation is higher.
+	// Generation increases when a topic is added or removed, with each reset, and before a state is copied.
+	// No other generation is higher.
 	Generation uint32 `json:"generation"`
 }
 

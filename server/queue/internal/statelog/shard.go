@@ -18,6 +18,9 @@ import (
 // readBytes is about how many bytes of pages one response has.
 const readBytes = 1 << 20
 
+// peekBytes limits a state that is copied. One response has all its pages, so that they are of the same moment.
+const peekBytes = 32 << 20
+
 // stateShard holds the states of one partition of the topic, in one leader epoch.
 //
 // A change is applied in memory when it is appended, so that writes do not wait for each other.
@@ -29,6 +32,8 @@ type stateShard struct {
 	mu     sync.Mutex
 	states staterecord.Table
 	last   *replica.Pending // the latest append
+	// sessions has the session of each state at the last sweep.
+	sessions map[staterecord.Key]seenSession
 }
 
 func newStateShard(l *shard.Log) *stateShard { return &stateShard{log: l, states: staterecord.Table{}} }
@@ -83,15 +88,19 @@ func (s *stateShard) apply(q *request) (response, error) {
 		head = state.Head
 	}
 	switch {
+	case q.op == opPeek && state == nil:
+		return response{}, nil
+	case q.op == opPeek:
+		return read(state, q.from, peekBytes), nil
 	case q.op == opOpen && q.head.LeaderEpoch >= head.LeaderEpoch:
 		if err := s.write(q.key, staterecord.Head{LeaderEpoch: q.head.LeaderEpoch, Session: head.Session + 1}, nil); err != nil {
 			return response{}, err
 		}
-		return read(s.states[q.key], q.from), nil
+		return read(s.states[q.key], q.from, readBytes), nil
 	case q.op == opOpen || state == nil || q.head.Session != head.Session || q.head.Sequence < head.Sequence:
 		return response{}, fmt.Errorf("%w: session %d of leader epoch %d", ErrFenced, head.Session, head.LeaderEpoch)
 	case q.op == opRead:
-		return read(state, q.from), nil
+		return read(state, q.from, readBytes), nil
 	case q.head.Sequence == head.Sequence: // a retry of the latest write
 		return response{}, nil
 	}
@@ -117,7 +126,7 @@ func (s *stateShard) write(key staterecord.Key, head staterecord.Head, pages []P
 	return nil
 }
 
-func read(state *staterecord.State, from int64) response {
+func read(state *staterecord.State, from int64, limit int) response {
 	r := response{session: state.Head.Session}
 	if from == fromAny {
 		from = 0
@@ -126,7 +135,7 @@ func read(state *staterecord.State, from int64) response {
 	first, _ := slices.BinarySearch(numbers, from)
 	size := 0
 	for _, n := range numbers[first:] {
-		if r.more = size >= readBytes; r.more {
+		if r.more = size >= limit; r.more {
 			break
 		}
 		r.pages = append(r.pages, Page{Number: n, Data: state.Pages[n]})

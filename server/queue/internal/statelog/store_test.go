@@ -166,6 +166,8 @@ func TestObsoleteStateIsDeleted(t *testing.T) {
 		c.locked(func() { c.obsolete = []Key{deleted} })
 		c.failover(1, false) // no request loads the new leader's shard
 		time.Sleep(sweepEvery + time.Second)
+		write(t, s, pages[0]) // the first sweep keeps it, because it may be a copy whose queue is about to be defined
+		time.Sleep(sweepEvery)
 		if err := s.Write(context.Background(), pages[:1]); !errors.Is(err, ErrFenced) {
 			t.Errorf("write to a deleted state: %v", err)
 		}

@@ -13,6 +13,9 @@ import (
 
 const (
 	sweepEvery = time.Minute
+	// OpenGrace is how long a state is kept after it was opened, even if it is obsolete. A copy is written before its
+	// queue is defined, which must take less time.
+	OpenGrace = 45 * time.Second
 	// deletionsPerBatch keeps a batch of tombstones below MaxWriteBytes.
 	deletionsPerBatch = 4096
 )
@@ -26,11 +29,11 @@ func (s *Store) sweepPeriodically() {
 	})
 }
 
-// Sweep deletes the obsolete states among those whose log this node leads. The keys are listed
-// before Options.Obsolete is called, so the queue of each one was defined before that call.
+// Sweep deletes the obsolete states among those whose log this node leads. It considers only states that an earlier
+// sweep has seen in the same session, so the queue of each state was defined before Options.Obsolete is called.
 func (s *Store) Sweep(ctx context.Context) error {
 	return s.shards.Each(ctx, s.router.Topic.Partitions(), func(sh *stateShard) error {
-		obsolete, err := s.o.Obsolete(ctx, sh.keys())
+		obsolete, err := s.o.Obsolete(ctx, sh.settledKeys(s.o.Now()))
 		if err != nil {
 			return err
 		}
@@ -43,11 +46,27 @@ func (s *Store) Sweep(ctx context.Context) error {
 	})
 }
 
-func (s *stateShard) keys() (keys []Key) {
+// seenSession is a state's session, and when a sweep first saw it.
+type seenSession struct {
+	number uint32
+	since  time.Time
+}
+
+// settledKeys returns the keys that have not been opened for OpenGrace.
+func (s *stateShard) settledKeys(now time.Time) (keys []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k := range s.states {
-		keys = append(keys, Key{Queue: k.Queue, Topic: k.Topic, Partition: k.Partition, Generation: k.Generation})
+	earlier := s.sessions
+	s.sessions = make(map[staterecord.Key]seenSession, len(s.states))
+	for k, state := range s.states {
+		seen, known := earlier[k]
+		if !known || seen.number != state.Head.Session {
+			seen = seenSession{state.Head.Session, now}
+		}
+		s.sessions[k] = seen
+		if now.Sub(seen.since) >= OpenGrace {
+			keys = append(keys, Key{Queue: k.Queue, Topic: k.Topic, Partition: k.Partition, Generation: k.Generation})
+		}
 	}
 	return keys
 }

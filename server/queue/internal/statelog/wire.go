@@ -17,6 +17,7 @@ const (
 	opOpen  = 1 // starts a session, and returns the first pages
 	opRead  = 2 // returns further pages
 	opWrite = 3
+	opPeek  = 4 // returns pages without a session; it needs format.CopiedStates
 )
 
 // The first page of opOpen. Release 0.3.0 sends fromAny, but cannot load pages with negative numbers.
@@ -61,7 +62,7 @@ func (q *request) encode() []byte {
 func decodeRequest(b []byte) (request, error) {
 	r := binread.New(b)
 	q := request{op: r.Byte(), key: staterecord.ReadKey(&r), head: staterecord.ReadHead(&r), from: r.Varint(), pages: readPages(&r)}
-	if q.op < opOpen || q.op > opWrite {
+	if q.op < opOpen || q.op > opPeek {
 		r.Fail("unknown operation")
 	}
 	return q, r.End(forward.ErrMalformed)
