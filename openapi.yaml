@@ -20,7 +20,8 @@ info:
 
 
     **Warnings.** The response to a request that succeeds but discards or widens something has `warnings`, a list of
-    sentences for people. The field is absent if there are none.
+    sentences for people. The field is absent if there are none. With `validate_only`, a request changes nothing and
+    returns the warnings that it would have.
 
 
     **Retries.** A request that changes data is applied at most once if it has an `Idempotency-Key` header, also where
@@ -468,6 +469,40 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/replication:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+    put:
+      operationId: setReplicationFactor
+      tags: [partitions]
+      summary: Change the replication factor
+      description: >-
+        Starts the reassignments that give each partition this many replicas. A partition has a `target` field until its
+        new replicas are in sync, and remains available throughout. The factor then no longer grows with the cluster.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicReplication'}
+            example: {replication_factor: 1}
+      responses:
+        '200':
+          description: The topic with its new replication factor.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Topic'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/topics/{topic}/partitions/{partition}:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -1097,6 +1132,8 @@ paths:
       description: >-
         Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once
         the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+        After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows
+        with the cluster.
       requestBody:
         required: true
         content:
@@ -6229,6 +6266,9 @@ components:
           type: integer
           format: int32
           description: The number of replicas of each partition. If reassignments have made them differ, the largest number.
+        automatic_replication:
+          type: boolean
+          description: True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
         configs:
           type: object
           description: The configs that were set explicitly.
@@ -6248,8 +6288,8 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Present in the response to a change that maps keys to other partitions: more partitions, or another
-            `chronik.partitioner`.
+            Present in the response to a change that deletes records, maps keys to other partitions or lowers durability.
+            Also returned with `validate_only`.
     TopicStats:
       type: object
       description: A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
@@ -6318,6 +6358,15 @@ components:
           type: boolean
           default: false
           description: Add partitions to a compacted topic even though keys may then map to different partitions.
+        validate_only: {type: boolean, description: 'If true, only check the request, and return the topic as it is.'}
+    TopicReplication:
+      type: object
+      additionalProperties: false
+      required: [replication_factor]
+      properties:
+        replication_factor: {type: integer, format: int32, minimum: 1, description: The number of replicas of each partition.}
+        throttle_bytes_per_second: {$ref: '#/components/schemas/Throttle'}
+        validate_only: {type: boolean, description: 'If true, only check the request, and return the topic as it is.'}
     Partition:
       type: object
       required: [partition, leader, leader_epoch, replicas, isr]
@@ -6367,6 +6416,10 @@ components:
           type: integer
           format: int64
           description: The size of the records in tiered storage, including those that are also on the disks.
+        warnings:
+          type: array
+          items: {type: string}
+          description: Present in the response to a reassignment that leaves fewer replicas.
     PartitionList:
       type: object
       required: [partitions]
@@ -7905,7 +7958,14 @@ components:
           type: [string, 'null']
           description: >-
             Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in
-            the format of a read's `from` parameter.
+            the format of a read's `from` parameter. A change does not move the queue in its present topics.
+        state_from:
+          type: [string, 'null']
+          description: >-
+            The name of another queue, for a rename or for a topic that moves between queues. Each added topic that this
+            other queue reads too starts with a copy of its state instead of at `from`, so finished, canceled and dead
+            jobs are not repeated. It requires Read on that queue's group. The name is not stored, and has no effect if no
+            topic is added.
         lock_ms:
           type: [integer, 'null']
           format: int64
@@ -8133,8 +8193,9 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Present in the response to a change that removes a topic with the state of its jobs, or that discards the
-            webhook or one of its headers without naming it. Also returned with `validate_only`.
+            Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no
+            effect on the queue's present topics, or that discards the webhook or one of its headers without naming it.
+            Also returned with `validate_only`.
         created_at: {type: string, format: date-time}
         waiting:
           type: integer
@@ -8285,6 +8346,10 @@ components:
           description: >-
             Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the
             remaining throttle time, in milliseconds.
+        warnings:
+          type: array
+          items: {type: string}
+          description: Present if the request has created the queue, and the queue will deliver existing records.
     QueueRecord:
       type: object
       description: A record, as in `GroupRecord`, with its delivery count and receipt.

@@ -94,8 +94,11 @@ func (s *Server) ReassignPartition(
 	if err != nil {
 		return nil, err
 	}
+	before, _ := s.broker.PartitionState(req.Topic, req.Partition) // ReassignThrottled reports an unknown partition
 	info, err := s.broker.ReassignThrottled(ctx, req.Topic, req.Partition, req.Body.Replicas, throttle)
-	return gen.ReassignPartition202JSONResponse(partitionJSON(info)), err
+	out := partitionJSON(info)
+	out.Warnings = optionalWarnings(s.reassignmentWarnings(req.Topic, before, req.Body.Replicas))
+	return gen.ReassignPartition202JSONResponse(out), err
 }
 
 // CancelReassignment implements DELETE …/partitions/{partition}/replicas.

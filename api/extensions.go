@@ -35,6 +35,8 @@ type extensions struct {
 	passwords    passwordChanger   // if nil, a password cannot be compared with the current one
 	configs      configChecker     // if nil, a change of a topic's configs with validate_only is rejected
 	keys         keyPlacer         // if nil, the error for an unknown key names no former partition
+	resizes      topicResizer      // if nil, added partitions cannot be validated, and the replication route responds with 404
+	copies       stateCopier       // if nil, a queue's state_from is rejected
 }
 
 type electionPlanner interface {
@@ -88,6 +90,17 @@ type configChecker interface {
 	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
 }
 
+type topicResizer interface {
+	CheckGrowth(name string, g server.Growth) error
+	SetReplicationFactor(ctx context.Context, topic string, factor int, throttle int64, validateOnly bool) error
+}
+
+type stateCopier interface {
+	StateSource(ctx context.Context, name string, added []string) (*queue.Queue, error)
+	ConfigureFrom(ctx context.Context, name, source string, change func(current *queue.Settings) (queue.Settings, error),
+	) (q *queue.Queue, created bool, err error)
+}
+
 type keyPlacer interface {
 	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 }
@@ -104,7 +117,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -126,5 +139,7 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.passwords, _ = d.Security.(passwordChanger)
 	e.configs, _ = d.Broker.(configChecker)
 	e.keys, _ = d.Broker.(keyPlacer)
+	e.resizes, _ = d.Broker.(topicResizer)
+	e.copies, _ = d.Queues.(stateCopier)
 	return e
 }

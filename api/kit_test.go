@@ -198,6 +198,10 @@ func (b *fakeBroker) Partition(_ context.Context, topic string, p int32) (server
 	return info, err
 }
 
+func (b *fakeBroker) PartitionState(topic string, p int32) (server.PartitionInfo, error) {
+	return b.Partition(context.Background(), topic, p)
+}
+
 func (b *fakeBroker) Cluster() server.ClusterInfo {
 	if b.boom {
 		panic("secret of the house")

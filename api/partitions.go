@@ -32,18 +32,28 @@ func (s *Server) AddPartitions(
 		return nil, problem.InvalidField("count", "expected the total number of partitions, 1 or more, got %d", req.Body.Count)
 	}
 	t, _ := s.broker.Topic(req.Topic) // AddPartitions reports an unknown topic
-	added := req.Body.Count - t.Partitions
-	err := s.mutate(ctx, added, func() (_ int32, err error) {
-		t, err = s.broker.AddPartitions(ctx, req.Topic, server.Growth{Total: req.Body.Count, Force: deref(req.Body.Force)})
-		return max(added, 0), err
-	})
+	added, growth := req.Body.Count-t.Partitions, server.Growth{Total: req.Body.Count, Force: deref(req.Body.Force)}
+	var warnings []string
+	if added > 0 && t.Name != "" {
+		warnings = s.movedKeyWarnings(ctx, identityOf(ctx), t.Name, "more partitions", s.broker.TopicLimits(t).Compacted)
+	}
+	var err error
+	switch {
+	case !deref(req.Body.ValidateOnly):
+		err = s.mutate(ctx, added, func() (_ int32, err error) {
+			t, err = s.broker.AddPartitions(ctx, req.Topic, growth)
+			return max(added, 0), err
+		})
+	case s.ext.resizes == nil:
+		err = problem.InvalidField("validate_only", "this node cannot check a number of partitions")
+	default:
+		err = s.ext.resizes.CheckGrowth(req.Topic, growth)
+	}
 	if err != nil {
 		return nil, err
 	}
 	out := topicJSON(s.redactConfigs(identityOf(ctx), t))
-	if added > 0 {
-		out.Warnings = movedKeyWarnings(t.Name, "more partitions", s.broker.TopicLimits(t).Compacted)
-	}
+	out.Warnings = optionalWarnings(warnings)
 	return gen.AddPartitions200JSONResponse(out), nil
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -55,7 +56,8 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 		return err
 	}
 	var before queue.Settings
-	q, created, err := s.configureQueue(r, who, c.name, c.ValidateOnly, func(current *queue.Settings) (queue.Settings, error) {
+	target := queueRequest{name: c.name, stateFrom: deref(trimmed(c.StateFrom)), triesToMove: c.From != nil && c.Topics == nil, validateOnly: c.ValidateOnly}
+	result, err := s.configureQueue(r, who, target, func(current *queue.Settings) (queue.Settings, error) {
 		before = deref(current)
 		if err := precondition(current != nil); err != nil {
 			return queue.Settings{}, err
@@ -74,32 +76,49 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 	if err != nil {
 		return err
 	}
+	q := result.queue
+	warnings := append(result.warnings, c.pushWarnings(before.Push, q.Settings.Push)...)
 	if c.ValidateOnly {
 		out := s.queueJSON(who, q, &queue.Status{})
-		out.Warnings = c.warnings(&before, &q.Settings)
+		out.Warnings = warnings
 		if out.ChangedSecrets, err = s.compareSecrets(r.Context(), c, before.Push, q.Settings.Push); err != nil {
 			return err
 		}
 		return response.WriteJSON(w, out)
 	}
 	out := s.queueJSON(who, q, &s.queues.Status(r.Context(), q)[0])
-	out.Warnings = c.warnings(&before, &q.Settings)
+	out.Warnings = warnings
 	if p := q.Settings.Push; p != nil && p.Secret == c.secret {
 		out.Push.Secret = c.secret
 		w.Header().Set("Cache-Control", "no-store")
 	}
-	if created {
+	if result.created {
 		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/queues/"+url.PathEscape(q.Name), out)
 	}
 	return response.WriteJSON(w, out)
+}
+
+// queueRequest has what a change of a queue needs besides its settings.
+type queueRequest struct {
+	name         string
+	stateFrom    string // the queue whose state the added topics get, if any
+	triesToMove  bool   // it has "from" without topics, so it expects an effect even if the value is the same
+	validateOnly bool
+}
+
+// queueResult is the result of a change of a queue.
+type queueResult struct {
+	queue    *queue.Queue
+	created  bool
+	warnings []string
 }
 
 // configureQueue authorizes, applies and audits a change of a queue. It tries the change on the
 // current settings before it creates missing topics, so that an invalid request leaves none behind.
 // With validateOnly, it stops there, and returns a queue that has only a name and settings.
 func (s *Server) configureQueue(
-	r *http.Request, who *auth.Identity, name string, validateOnly bool, change func(current *queue.Settings) (queue.Settings, error),
-) (q *queue.Queue, created bool, err error) {
+	r *http.Request, who *auth.Identity, req queueRequest, change func(current *queue.Settings) (queue.Settings, error),
+) (result queueResult, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	var before *queue.Settings // of the latest attempt
@@ -116,36 +135,69 @@ func (s *Server) configureQueue(
 		}
 		return after, err
 	}
-	switch q, err = s.queues.Latest(ctx, name); {
+	planned := queueChange{queueRequest: req, after: &after}
+	switch planned.before, err = s.queues.Latest(ctx, req.name); {
 	case err == nil:
-		_, err = attempt(&q.Settings)
+		_, err = attempt(&planned.before.Settings)
 	case errors.Is(err, queue.ErrUnknownQueue):
 		_, err = attempt(nil)
 	}
 	if err != nil {
-		return nil, false, err
+		return result, err
 	}
-	missing, err := s.validateQueue(ctx, who, name, deref(before), &after, validateOnly)
+	missing, err := s.validateQueue(ctx, who, req.name, deref(before), &after, req.validateOnly)
+	if err == nil && req.stateFrom != "" {
+		planned.source, result.warnings, err = s.stateSource(ctx, who, req, addedTopics(new(deref(before)), &after))
+	}
 	if err != nil {
-		return nil, false, err
+		return result, err
 	}
-	if validateOnly {
-		return &queue.Queue{Name: name, Settings: after}, false, nil
+	result.warnings = append(result.warnings, s.jobWarnings(ctx, who, planned)...)
+	if req.validateOnly {
+		result.queue = &queue.Queue{Name: req.name, Settings: after}
+		return result, nil
 	}
 	mutations := &quota.Mutations{Account: s.accountOf(r, who)}
 	for _, topic := range missing {
 		if _, err := s.resolveTopic(ctx, mutations, topic, true); err != nil {
-			return nil, false, err
+			return result, err
 		}
 	}
 	err = s.chargeDeadLetterTopic(ctx, mutations, deref(before), &after, func() (err error) {
-		q, created, err = s.queues.Configure(ctx, name, attempt)
+		if planned.source != nil {
+			result.queue, result.created, err = s.ext.copies.ConfigureFrom(ctx, req.name, req.stateFrom, attempt)
+		} else {
+			result.queue, result.created, err = s.queues.Configure(ctx, req.name, attempt)
+		}
 		return err
 	})
-	if detail := describeChange("queue", name, before, &after, auditedSettings); detail != "" {
+	if detail := describeChange("queue", req.name, before, &after, auditedSettings); detail != "" {
+		if planned.source != nil {
+			detail += fmt.Sprintf(" with the state of queue %q", req.stateFrom)
+		}
 		s.authz.RecordChange(ctx, who, detail, err)
 	}
-	return q, created, err
+	return result, err
+}
+
+// stateSource authorizes and finds the queue that state_from names. It returns nil if no topic is added, because an
+// application sends the same settings at each start. The warning then ends when that queue is deleted.
+func (s *Server) stateSource(ctx context.Context, who *auth.Identity, req queueRequest, added []string) (*queue.Queue, []string, error) {
+	if s.ext.copies == nil {
+		return nil, nil, problem.InvalidField("state_from", "this node cannot copy the state of a queue")
+	}
+	if len(added) == 0 {
+		if _, exists := s.queues.Lookup(req.stateFrom); !exists || !s.authz.MayDescribe(who, auth.Group, req.stateFrom) {
+			return nil, nil, nil
+		}
+		return nil, []string{fmt.Sprintf(`"state_from" has an effect only on topics that are added, so queue %s keeps its own state; `+
+			"to replace that state, delete the queue and create it again", problem.Quote(req.name))}, nil
+	}
+	if err := s.authz.Require(who, auth.Read, auth.Resource{Type: auth.Group, Name: req.stateFrom}); err != nil {
+		return nil, nil, err
+	}
+	source, err := s.ext.copies.StateSource(ctx, req.stateFrom, added)
+	return source, nil, err
 }
 
 // knownAccounts returns nil on a node without authentication.

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -33,6 +34,7 @@ type receiver struct {
 	results    []error       // of request.Acks
 	retryAfter time.Duration // until the quota allows records, if that is longer than the wait
 	revoked    error         // why the caller may no longer receive
+	warnings   []string      // about the queue that this request has created
 }
 
 // receiveFromQueue implements POST /v1/queues/{queue}/receive.
@@ -49,7 +51,7 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 	rc := &receiver{readClient: readClient{s: s, who: who, account: s.accountOf(r, who)}, request: body.ReceiveRequest}
 	rc.request.MaxRecords = cmp.Or(body.MaxRecords, 1)
 	rc.request.MaxBytes = int(rc.account.PageSize(cmp.Or(int64(body.MaxBytes), min(receiveBytes, limits.Bytes))))
-	if rc.queue, err = s.queueToReceiveFrom(r, who, name, body.Topics, body.Acks); err != nil {
+	if rc.queue, rc.warnings, err = s.queueToReceiveFrom(r, who, name, body.Topics, body.Acks); err != nil {
 		return err
 	}
 	// After acknowledgements, an error is left to the next request: a problem would say that nothing was applied.
@@ -63,14 +65,15 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 // queueToReceiveFrom finds or creates a queue, and checks that the caller may read its topics.
 func (s *Server) queueToReceiveFrom(
 	r *http.Request, who *auth.Identity, name string, topics []string, acks []queue.ReceiptAck,
-) (*queue.Queue, error) {
-	q, err := s.readableQueue(r.Context(), who, name, topics, acks)
+) (q *queue.Queue, warnings []string, err error) {
+	q, err = s.readableQueue(r.Context(), who, name, topics, acks)
 	switch unknown := errors.Is(err, queue.ErrUnknownQueue); {
 	case unknown && len(topics) == 0:
-		return nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,
+		return nil, nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,
 			problem.Quote(name))
 	case unknown, err == nil && len(topics) > 0 && awaitsTopics(&q.Settings):
-		q, _, err = s.configureQueue(r, who, name, false, func(current *queue.Settings) (queue.Settings, error) {
+		var result queueResult
+		result, err = s.configureQueue(r, who, queueRequest{name: name}, func(current *queue.Settings) (queue.Settings, error) {
 			settings := queue.Defaults(name)
 			if current != nil {
 				settings = *current
@@ -80,12 +83,13 @@ func (s *Server) queueToReceiveFrom(
 			}
 			return settings, nil
 		})
+		q, warnings = result.queue, result.warnings
 	}
 	if err == nil && !readsAll(q, topics) {
 		err = problem.InvalidField("topics", "the queue reads [%s]: omit the field, or change the queue's topics with PATCH /v1/queues/{queue}",
 			problem.Clip(strings.Join(q.Settings.Topics, ", ")))
 	}
-	return q, err
+	return q, warnings, err
 }
 
 // readsAll reports whether a queue reads each of a worker's topics. It may have gained others since the worker was deployed.
@@ -271,6 +275,10 @@ func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, form recordj
 	}
 	if rc.retryAfter > 0 {
 		buf.B = appendNumber(buf.B, `,"retry_after_ms":`, (rc.retryAfter + time.Millisecond - 1).Milliseconds())
+	}
+	if len(rc.warnings) > 0 {
+		list, _ := json.Marshal(rc.warnings) // strings cannot fail
+		buf.B = append(append(buf.B, `,"warnings":`...), list...)
 	}
 	buf.B = append(buf.B, "}\n"...)
 	pg.out.Finish()

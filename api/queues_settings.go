@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
 	"math"
 	"net/http"
@@ -42,6 +41,7 @@ type queueSettingsJSON struct {
 	Where           *string           `json:"where"`
 	RateLimit       *rateLimitJSON    `json:"rate_limit"`
 	Push            *pushSettingsJSON `json:"push"`
+	StateFrom       *string           `json:"state_from"`
 	ValidateOnly    bool              `json:"validate_only"`
 	queueReadOnlyJSON
 }
@@ -182,6 +182,9 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if c.DeadLetterTopic != nil && *c.DeadLetterTopic == "" {
 		return s, problem.InvalidField("dead_letter_topic", "is empty: use a topic name, or null to turn dead letters off")
 	}
+	if c.StateFrom != nil && strings.TrimSpace(*c.StateFrom) == "" {
+		return s, problem.InvalidField("state_from", "is empty: use the name of another queue, or omit the field")
+	}
 	if c.Where != nil && strings.TrimSpace(*c.Where) == "" {
 		return s, problem.InvalidField("where", `is empty: use a condition such as json.type == "paid", or null to deliver all records`)
 	}
@@ -215,17 +218,6 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	}
 	s.Push, err = c.applyPush(s.Push)
 	return s, err
-}
-
-// warnings says what the change has discarded besides the settings that it names.
-func (c *settingsChange) warnings(before, after *queue.Settings) (warnings []string) {
-	for _, topic := range before.Topics {
-		if !slices.Contains(after.Topics, topic) {
-			warnings = append(warnings, fmt.Sprintf("removing topic %s from queue %s discards the state of its jobs; "+
-				`if it is added again, it starts at the queue's "from"`, topic, problem.Quote(c.name)))
-		}
-	}
-	return append(warnings, c.pushWarnings(before.Push, after.Push)...)
 }
 
 // rejectZeroLimit rejects a limit that the catalog would take for none.

@@ -98,6 +98,7 @@ func (s *Server) routes() []route {
 
 		{"GET " + topic + "/partitions", g.ListPartitions, authz.OnTopic(auth.Describe), noInput},
 		{"POST " + topic + "/partitions", g.AddPartitions, authz.OnTopic(auth.Alter), jsonBody[gen.AddPartitions]().retried(replayed)},
+		{"PUT " + topic + "/replication", handle(s.setReplication), authz.OnCluster(auth.Alter), jsonBody[replicationJSON]().retried(replayed)},
 		{"GET " + partition, g.DescribePartition, authz.OnTopic(auth.Describe), noInput},
 		{"HEAD " + partition, g.HeadPartition, authz.OnTopic(auth.Describe), noInput},
 		{"GET " + partition + "/offsets", handle(s.getOffsets), authz.OnTopic(auth.Describe), raw},

@@ -3,10 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"net/url"
-	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/authz"
@@ -88,7 +86,7 @@ func (s *Server) CreateTopic(
 		return t.Partitions, err
 	})
 	return gen.CreateTopic201JSONResponse{
-		Body: topicJSON(t), Headers: gen.CreateTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
+		Body: s.newTopicJSON(t), Headers: gen.CreateTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
 	}, err
 }
 
@@ -111,11 +109,11 @@ func (s *Server) EnsureTopic(
 		return nil, err
 	}
 	if created && spec.ValidateOnly {
-		return gen.EnsureTopic200JSONResponse(topicJSON(t)), nil
+		return gen.EnsureTopic200JSONResponse(s.newTopicJSON(t)), nil
 	}
 	if created {
 		return gen.EnsureTopic201JSONResponse{
-			Body: topicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
+			Body: s.newTopicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
 		}, nil
 	}
 	if err := s.checkSameTopic(ctx, t, spec); err != nil {
@@ -151,7 +149,7 @@ func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t s
 func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
 	differs := func(what string, have, want any) error {
 		return problem.Errorf(problem.CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
-			"POST …/partitions adds partitions", t.Name, what, have, want)
+			"POST …/partitions adds partitions, and PUT …/replication changes the replication factor", t.Name, what, have, want)
 	}
 	if spec.Partitions != 0 && spec.Partitions != t.Partitions {
 		return differs("partitions", t.Partitions, spec.Partitions)
@@ -208,7 +206,10 @@ func (s *Server) AlterTopic(
 			return nil, err
 		}
 	}
-	warnings := s.partitionerWarnings(old, req.Body.Configs)
+	var warnings []string
+	if _, err := topicconfig.Change(old.Configs, req.Body.Configs, int32(old.ReplicationFactor)); err == nil && old.Name != "" {
+		warnings = s.configWarnings(ctx, identityOf(ctx), old, req.Body.Configs)
+	}
 	alter := s.broker.AlterConfigs
 	if deref(req.Body.ValidateOnly) {
 		alter = s.validateConfigs
@@ -218,39 +219,8 @@ func (s *Server) AlterTopic(
 		return nil, err
 	}
 	out := s.describedTopicJSON(identityOf(ctx), t)
-	out.Warnings = warnings
+	out.Warnings = optionalWarnings(warnings)
 	return gen.AlterTopic200JSONResponse(out), nil
-}
-
-// partitionerWarnings returns nil unless changes of a topic's configs map its keys to other partitions.
-func (s *Server) partitionerWarnings(t server.Topic, changes map[string]*string) *[]string {
-	if _, named := changes[topicconfig.Partitioner]; !named || t.Partitions < 2 {
-		return nil
-	}
-	var moves, compacted bool
-	for _, e := range s.broker.DescribeConfigs(t) {
-		next := e.Value
-		if value, named := changes[e.Name]; named {
-			next = cmp.Or(deref(value), e.Default)
-		}
-		moves = moves || e.Name == topicconfig.Partitioner && next != e.Value
-		compacted = compacted || e.Name == "cleanup.policy" && strings.Contains(next, "compact")
-	}
-	if !moves {
-		return nil
-	}
-	return movedKeyWarnings(t.Name, "another partitioner", compacted)
-}
-
-// movedKeyWarnings says what it means that a topic maps keys to other partitions than before.
-func movedKeyWarnings(topic, cause string, compacted bool) *[]string {
-	warnings := []string{fmt.Sprintf("with %s, later records of a key in topic %s can go to another partition, "+
-		"and be read before its earlier ones", cause, topic)}
-	if compacted {
-		warnings = append(warnings, fmt.Sprintf("GET %s/keys/KEY does not find a moved key until it is written again, "+
-			"and compaction keeps its old value in the former partition", topicPath(topic)))
-	}
-	return &warnings
 }
 
 // validateConfigs checks changes of a topic's configs, and returns the topic as it is.
@@ -308,8 +278,15 @@ func topicJSON(t server.Topic) gen.Topic {
 	return gen.Topic{
 		Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions,
 		ReplicationFactor: int32(t.ReplicationFactor), Configs: nonNilMap(t.Configs),
-		Internal: t.Internal, CreatedAt: t.CreatedAt.UTC(),
+		Internal: t.Internal, CreatedAt: t.CreatedAt.UTC(), AutomaticReplication: optional(t.AutomaticReplication),
 	}
+}
+
+// newTopicJSON is the response to the creation of a topic.
+func (s *Server) newTopicJSON(t server.Topic) gen.Topic {
+	out := topicJSON(t)
+	out.Warnings = optionalWarnings(s.creationWarnings(t))
+	return out
 }
 
 // describedTopicJSON is a topic with the value of every config, or with none if the caller may not see them.

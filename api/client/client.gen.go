@@ -1627,6 +1627,9 @@ type AddPartitions struct {
 
 	// Force Add partitions to a compacted topic even though keys may then map to different partitions.
 	Force *bool `json:"force,omitempty"`
+
+	// ValidateOnly If true, only check the request, and return the topic as it is.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // Assigned defines model for Assigned.
@@ -2990,6 +2993,9 @@ type Partition struct {
 
 	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start them, or run an unclean election.
 	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
+
+	// Warnings Present in the response to a reassignment that leaves fewer replicas.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // PartitionList defines model for PartitionList.
@@ -3196,7 +3202,7 @@ type Queue struct {
 	// Waiting Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts offsets, which can include delayed records and transaction markers.
 	Waiting int64 `json:"waiting"`
 
-	// Warnings Present in the response to a change that removes a topic with the state of its jobs, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`.
+	// Warnings Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the queue's present topics, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
 	// Where Absent if the queue delivers all records.
@@ -3305,6 +3311,9 @@ type QueuePage struct {
 
 	// RetryAfterMs Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
 	RetryAfterMs *int64 `json:"retry_after_ms,omitempty"`
+
+	// Warnings Present if the request has created the queue, and the queue will deliver existing records.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // QueuePartition The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
@@ -3598,7 +3607,7 @@ type QueueSettings struct {
 	// FilterError Ignored.
 	FilterError *string `json:"filter_error,omitempty"`
 
-	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter.
+	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in its present topics.
 	From *string `json:"from,omitempty"`
 
 	// HasKafkaConfigs Ignored.
@@ -3645,6 +3654,9 @@ type QueueSettings struct {
 
 	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+
+	// StateFrom The name of another queue, for a rename or for a topic that moves between queues. Each added topic that this other queue reads too starts with a copy of its state instead of at `from`, so finished, canceled and dead jobs are not repeated. It requires Read on that queue's group. The name is not stored, and has no effect if no topic is added.
+	StateFrom *string `json:"state_from,omitempty"`
 
 	// TimeoutMs The time limit of each delivery to a worker, in milliseconds. One second after it, the lock ends despite renewals, and the delivery has failed. Defaults to null, which is no limit.
 	TimeoutMs *int64 `json:"timeout_ms,omitempty"`
@@ -4475,6 +4487,9 @@ type TokenSpec struct {
 
 // Topic defines model for Topic.
 type Topic struct {
+	// AutomaticReplication True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
+	AutomaticReplication *bool `json:"automatic_replication,omitempty"`
+
 	// Configs The configs that were set explicitly.
 	Configs map[string]string `json:"configs"`
 
@@ -4499,7 +4514,7 @@ type Topic struct {
 	// Stats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
 	Stats *TopicStats `json:"stats,omitempty"`
 
-	// Warnings Present in the response to a change that maps keys to other partitions: more partitions, or another `chronik.partitioner`.
+	// Warnings Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
 	// WriteRules Returned instead of `effective_configs` if the caller has the Write permission on the topic but not DescribeConfigs.
@@ -4562,6 +4577,18 @@ type TopicPartition struct {
 type TopicPatch struct {
 	// Configs The configs to change. A null value resets a config to its default.
 	Configs map[string]*string `json:"configs"`
+
+	// ValidateOnly If true, only check the request, and return the topic as it is.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
+}
+
+// TopicReplication defines model for TopicReplication.
+type TopicReplication struct {
+	// ReplicationFactor The number of replicas of each partition.
+	ReplicationFactor int32 `json:"replication_factor"`
+
+	// ThrottleBytesPerSecond The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.
+	ThrottleBytesPerSecond *Throttle `json:"throttle_bytes_per_second,omitempty"`
 
 	// ValidateOnly If true, only check the request, and return the topic as it is.
 	ValidateOnly *bool `json:"validate_only,omitempty"`
@@ -7358,7 +7385,7 @@ type ClientInterface interface {
 
 	// ReassignPartitionWithBody Reassign a partition
 	//
-	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -7367,7 +7394,7 @@ type ClientInterface interface {
 
 	// ReassignPartition Reassign a partition
 	//
-	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -9204,7 +9231,7 @@ func (c *Client) CancelReassignment(ctx context.Context, topic TopicName, partit
 
 // ReassignPartitionWithBody Reassign a partition
 //
-// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 //
 // Takes any type of body and a specified content type.
 //
@@ -9223,7 +9250,7 @@ func (c *Client) ReassignPartitionWithBody(ctx context.Context, topic TopicName,
 
 // ReassignPartition Reassign a partition
 //
-// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -16888,7 +16915,7 @@ type ClientWithResponsesInterface interface {
 
 	// ReassignPartitionWithBodyWithResponse Reassign a partition
 	//
-	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -16897,7 +16924,7 @@ type ClientWithResponsesInterface interface {
 
 	// ReassignPartitionWithResponse Reassign a partition
 	//
-	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+	// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -28949,7 +28976,7 @@ func (c *ClientWithResponses) CancelReassignmentWithResponse(ctx context.Context
 
 // ReassignPartitionWithBodyWithResponse Reassign a partition
 //
-// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -28964,7 +28991,7 @@ func (c *ClientWithResponses) ReassignPartitionWithBodyWithResponse(ctx context.
 
 // ReassignPartitionWithResponse Reassign a partition
 //
-// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
+// Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout. After a reassignment to fewer replicas than the cluster's default, the topic's replication factor no longer grows with the cluster.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //

@@ -596,6 +596,9 @@ type AddPartitions struct {
 
 	// Force Add partitions to a compacted topic even though keys may then map to different partitions.
 	Force *bool `json:"force,omitempty"`
+
+	// ValidateOnly If true, only check the request, and return the topic as it is.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // Cluster defines model for Cluster.
@@ -1242,6 +1245,9 @@ type Partition struct {
 
 	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start them, or run an unclean election.
 	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
+
+	// Warnings Present in the response to a reassignment that leaves fewer replicas.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // PartitionList defines model for PartitionList.
@@ -1514,6 +1520,9 @@ type TokenSpec struct {
 
 // Topic defines model for Topic.
 type Topic struct {
+	// AutomaticReplication True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
+	AutomaticReplication *bool `json:"automatic_replication,omitempty"`
+
 	// Configs The configs that were set explicitly.
 	Configs map[string]string `json:"configs"`
 
@@ -1538,7 +1547,7 @@ type Topic struct {
 	// Stats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
 	Stats *TopicStats `json:"stats,omitempty"`
 
-	// Warnings Present in the response to a change that maps keys to other partitions: more partitions, or another `chronik.partitioner`.
+	// Warnings Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
 	// WriteRules Returned instead of `effective_configs` if the caller has the Write permission on the topic but not DescribeConfigs.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -73,7 +74,19 @@ func (l *locks) receive(ctx context.Context, request Receive) ([]QueueRecord, er
 		}
 		return err
 	})
+	if printer, ok := l.retrier.Observer.(interface{ Warned(warnings []string) }); ok { // the command has its own format
+		printer.Warned(got.Warnings)
+	} else {
+		logWarnings(got.Warnings)
+	}
 	return got.Records, err
+}
+
+// logWarnings does not use OnError, because programs may treat each call of it as a failure.
+func logWarnings(warnings []string) {
+	for _, warning := range warnings {
+		slog.Warn("chronik client", "warning", warning)
+	}
 }
 
 // hold renews a lock until stop is called, and calls lost if that fails.

@@ -35,7 +35,9 @@ func (q *QueueHandle) Ensure(ctx context.Context, spec QueueSpec) (Queue, error)
 		return Queue{}, fmt.Errorf("%w: rotate a secret with Client.AlterQueue", ErrArgument)
 	}
 	return retried(ctx, q.app, func(ctx context.Context) (Queue, error) {
-		return callFor[Queue](ctx, q.app.client, http.MethodPut, Path("queues", q.name), spec)
+		ensured, err := callFor[Queue](ctx, q.app.client, http.MethodPut, Path("queues", q.name), spec)
+		logWarnings(ensured.Warnings)
+		return ensured, err
 	})
 }
 

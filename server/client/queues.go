@@ -30,7 +30,7 @@ type Queue struct {
 	NeedsOwner      bool       `json:"needs_owner,omitempty"`       // an owner can no longer log in
 	HasKafkaConfigs bool       `json:"has_kafka_configs,omitempty"` // it has settings that only Kafka clients see
 	ChangedSecrets  []string   `json:"changed_secrets,omitempty"`   // only in the response to ValidateOnly
-	Warnings        []string   `json:"warnings,omitempty"`          // in the response to a change: what it has discarded
+	Warnings        []string   `json:"warnings,omitempty"`          // in the response to a change: what it repeats, skips or discards
 	CreatedAt       time.Time  `json:"created_at"`
 	QueueCounts
 	Incomplete bool             `json:"incomplete,omitempty"` // the counts omit partitions that are unavailable
@@ -95,6 +95,7 @@ type QueueSpec struct {
 	Where           string     `json:"where,omitempty"` // a search expression
 	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
 	Push            *PushSpec  `json:"push,omitempty"`
+	StateFrom       string     `json:"state_from,omitempty"`    // the queue whose state the added topics start with
 	ValidateOnly    bool       `json:"validate_only,omitempty"` // check the request, and change nothing
 
 	NoDeadLetters bool `json:"-"` // overrides DeadLetterTopic

@@ -24,7 +24,9 @@ type Topic struct {
 	EffectiveConfigs []ConfigEntry `json:"effective_configs,omitempty"`
 	// WriteRules replaces EffectiveConfigs for a caller who may write, but not see the configs.
 	WriteRules *WriteRules `json:"write_rules,omitempty"`
-	// Warnings are set in the response to a change that maps keys to other partitions.
+	// AutomaticReplication means that nobody has chosen ReplicationFactor, so it grows with the cluster.
+	AutomaticReplication bool `json:"automatic_replication,omitempty"`
+	// Warnings are set in the response to a change that deletes records, moves keys or lowers durability.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -147,6 +149,18 @@ func (c *Client) AddPartitions(ctx context.Context, name string, count int32, fo
 		Force bool  `json:"force,omitempty"`
 	}{count, force}
 	return callFor[Topic](ctx, c, http.MethodPost, Path("topics", name, "partitions"), raise)
+}
+
+// TopicReplication is a new replication factor for a topic.
+type TopicReplication struct {
+	ReplicationFactor int16 `json:"replication_factor"`
+	Throttle          int64 `json:"throttle_bytes_per_second,omitempty"` // of the copying to new replicas; 0: no limit
+	ValidateOnly      bool  `json:"validate_only,omitempty"`             // check the request, and change nothing
+}
+
+// SetReplication starts to add or remove replicas of a topic's partitions. It does not wait until new replicas are in sync.
+func (c *Client) SetReplication(ctx context.Context, name string, r TopicReplication) (Topic, error) {
+	return callFor[Topic](ctx, c, http.MethodPut, Path("topics", name, "replication"), r)
 }
 
 // DeleteTopic removes a topic and its records.

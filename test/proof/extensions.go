@@ -390,3 +390,19 @@ func (j *kafkaLogs) AfterExcluded(f func()) (stop func() bool) {
 	}
 	return func() bool { return false }
 }
+
+func (j *httpBroker) CheckGrowth(name string, g server.Growth) error {
+	j.touch(context.Background(), "Broker.AddPartitions", name)
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.CheckGrowth(name, g)
+	}
+	return errors.ErrUnsupported
+}
+
+func (j *httpBroker) SetReplicationFactor(ctx context.Context, topic string, factor int, throttle int64, validateOnly bool) error {
+	j.touch(ctx, "Broker.ReassignThrottled", "")
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.SetReplicationFactor(ctx, topic, factor, throttle, validateOnly)
+	}
+	return errors.ErrUnsupported
+}

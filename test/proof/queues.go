@@ -39,8 +39,24 @@ func (j *httpQueues) Validate(ctx context.Context, name string, s queue.Settings
 
 func (j *httpQueues) Configure(ctx context.Context, name string, change func(*queue.Settings) (queue.Settings, error),
 ) (q *queue.Queue, created bool, err error) {
+	return j.Queues.Configure(ctx, name, j.judgedChange(ctx, name, change))
+}
+
+func (j *httpQueues) StateSource(ctx context.Context, name string, added []string) (*queue.Queue, error) {
+	j.touchQueue(ctx, "Queues.Receive", name, added)
+	return j.Queues.(*queue.Service).StateSource(ctx, name, added)
+}
+
+func (j *httpQueues) ConfigureFrom(ctx context.Context, name, source string, change func(*queue.Settings) (queue.Settings, error),
+) (q *queue.Queue, created bool, err error) {
+	j.book.touch(ctx, "Queues.Receive", source)
+	return j.Queues.(*queue.Service).ConfigureFrom(ctx, name, source, j.judgedChange(ctx, name, change))
+}
+
+func (j *httpQueues) judgedChange(ctx context.Context, name string, change func(*queue.Settings) (queue.Settings, error),
+) func(*queue.Settings) (queue.Settings, error) {
 	j.book.touch(ctx, "Queues.Configure", name)
-	return j.Queues.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+	return func(current *queue.Settings) (queue.Settings, error) {
 		next, err := change(current)
 		if err != nil {
 			return next, err
@@ -50,7 +66,7 @@ func (j *httpQueues) Configure(ctx context.Context, name string, change func(*qu
 			j.book.touch(ctx, "Queues.Configure/dead", next.DeadLetterTopic)
 		}
 		return next, nil
-	})
+	}
 }
 
 func (j *httpQueues) Delete(ctx context.Context, name string) error {

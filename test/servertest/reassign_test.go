@@ -128,3 +128,45 @@ func TestReassignThereAndBack(t *testing.T) {
 	wg.Wait()
 	awaitInSync()
 }
+
+func TestChosenNumberOfReplicasStays(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3)
+	front := c.Nodes[0]
+	const asJSON = "Content-Type: application/json"
+	settles := func(topic string, counts ...int) {
+		t.Helper()
+		wait.UntilState(t, fmt.Sprintf("%s has %v replicas", topic, counts), func() (bool, any) {
+			list, err := front.Broker.PartitionStates(topic)
+			return err == nil && slices.EqualFunc(list, counts, func(p server.PartitionInfo, n int) bool {
+				return len(p.Replicas) == n && len(p.ISR) == n && len(p.Target) == 0
+			}), list
+		})
+	}
+	for _, name := range []string{"reassigned", "resized", "moved"} {
+		create(t, front, `{"name":"`+name+`","partitions":2}`)
+		produce(t, front, name, "x")
+	}
+	call(t, front, "PUT /v1/topics/reassigned/partitions/0/replicas", `{"replicas":[1,2]}`, asJSON).want(t, http.StatusAccepted)
+	call(t, front, "PUT /v1/topics/moved/partitions/0/replicas", `{"replicas":[3,2,1]}`, asJSON).want(t, http.StatusAccepted)
+	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":4}`, asJSON).want(t, http.StatusServiceUnavailable)
+	if topic, _ := front.Broker.Topic("resized"); !topic.AutomaticReplication {
+		t.Error("a rejected request has fixed the replication factor")
+	}
+	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":1}`, asJSON).want(t, http.StatusOK)
+	settles("reassigned", 2, 3)
+	settles("resized", 1, 1)
+
+	// The controller raises only the topics that are automatic.
+	front.Restart()
+	for name, want := range map[string]bool{"reassigned": false, "resized": false, "moved": true} {
+		if topic, err := front.Broker.Topic(name); err != nil || topic.AutomaticReplication != want {
+			t.Errorf("%+v, %v", topic, err)
+		}
+	}
+	settles("reassigned", 2, 3)
+	settles("resized", 1, 1)
+
+	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":3}`, asJSON).want(t, http.StatusOK)
+	settles("resized", 3, 3)
+}

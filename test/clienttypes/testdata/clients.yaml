@@ -100,8 +100,8 @@ go:
       names: Client.Allowed.host,roles Client.Allowed#2.reason
     - reason: The client has no option for these, so the node's default applies.
       names: >-
-        Client.AlterTopic.validate_only Poll.instance,max_bytes,min_bytes PushSpec.header_names Receive.max_bytes
-        TransactionRequest.commit,id
+        Client.AddPartitions.validate_only Client.AlterTopic.validate_only Poll.instance,max_bytes,min_bytes
+        PushSpec.header_names Receive.max_bytes TransactionRequest.commit,id
     - reason: Registry.Import sends them in a SchemaVersion.
       names: Schema.guid,id,version
     - reason: RedriveWhere adds it to its map after the first page.
@@ -109,7 +109,7 @@ go:
     - reason: The client goes through the results one by one, in the order of the request.
       names: Client.ackOnce.failed Client.writeEntries.failed Received.failed readResults.index
     - reason: A node sends these only for options and formats that the client does not use.
-      names: Client.writeEntries.missing_keys,written readResults.last_offset
+      names: Client.writeEntries.missing_keys,written Partition.warnings readResults.last_offset
     - reason: A node warns only of a restriction that is null, and SignedURLSpec omits those.
       names: SignedURL.warnings
     - reason: The node keeps the position, or the cursor has it.
@@ -202,7 +202,7 @@ python:
       names: >-
         /v1/acls /v1/cluster /v1/login /v1/mirrors /v1/quotas /v1/security /v1/storage /v1/tokens /v1/users /v1/topics/{topic}/restore
         Fence Offsets Reassignment RegistryClusterID RegistryConfig RegistryContextID RegistryMode RegistryServerVersion
-        RegistrySubjectVersion
+        RegistrySubjectVersion TopicReplication
   omitted:
     - &ignored
       reason: A write accepts and ignores these, so that records can be written as they were read.
@@ -227,7 +227,9 @@ python:
       reason: The client has no option for these, so the node's default applies.
       names: >-
         GroupPoll.min_bytes OffsetReset.metadata,mirrored QueueReceive.max_bytes RegistryConfigUpdate.normalize
-        RegistrySchemaRequest.guid,metadata,ruleSet TopicPatch.validate_only TopicSettings.validate_only
+        RegistrySchemaRequest.guid,metadata,ruleSet TopicPatch.validate_only TopicSettings.validate_only AddPartitions.validate_only
+    - reason: The transport logs the warnings of every response to a change.
+      names: QueuePage.warnings
     - reason: The client has no option for these, so the node's default applies.
       names: GroupPoll.max_bytes RegistrySchemaRequest.version
     - reason: The client sends a time in the field "to".

@@ -405,6 +405,8 @@ export interface components {
              * @description The size of the records in tiered storage, including those that are also on the disks.
              */
             remote_bytes?: number;
+            /** @description Present in the response to a reassignment that leaves fewer replicas. */
+            warnings?: string[];
         };
         PartitionList: {
             partitions: components["schemas"]["Partition"][];
@@ -557,7 +559,7 @@ export interface components {
             has_kafka_configs?: boolean;
             /** @description Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ from the stored ones. The audit log records each such response. */
             changed_secrets?: string[];
-            /** @description Present in the response to a change that removes a topic with the state of its jobs, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`. */
+            /** @description Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the queue's present topics, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`. */
             warnings?: string[];
             /** Format: date-time */
             created_at: string;
@@ -689,6 +691,8 @@ export interface components {
              * @description Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
              */
             retry_after_ms?: number;
+            /** @description Present if the request has created the queue, and the queue will deliver existing records. */
+            warnings?: string[];
         };
         /** @description The counts of one partition, as in `Queue`. They are absent if the partition is unavailable. */
         QueuePartition: {
@@ -879,8 +883,10 @@ export interface components {
         QueueSettings: {
             /** @description The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed. */
             topics?: string[];
-            /** @description Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. */
+            /** @description Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in its present topics. */
             from?: string | null;
+            /** @description The name of another queue, for a rename or for a topic that moves between queues. Each added topic that this other queue reads too starts with a copy of its state instead of at `from`, so finished, canceled and dead jobs are not repeated. It requires Read on that queue's group. The name is not stored, and has no effect if no topic is added. */
+            state_from?: string | null;
             /**
              * Format: int64
              * @description How long a worker holds a record, in milliseconds. Defaults to 30,000.
@@ -1238,6 +1244,8 @@ export interface components {
              * @description The number of replicas of each partition. If reassignments have made them differ, the largest number.
              */
             replication_factor: number;
+            /** @description True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent. */
+            automatic_replication?: boolean;
             /** @description The configs that were set explicitly. */
             configs: {
                 [key: string]: string;
@@ -1252,7 +1260,7 @@ export interface components {
             effective_configs?: components["schemas"]["ConfigEntry"][];
             write_rules?: components["schemas"]["WriteRules"];
             stats?: components["schemas"]["TopicStats"];
-            /** @description Present in the response to a change that maps keys to other partitions: more partitions, or another `chronik.partitioner`. */
+            /** @description Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`. */
             warnings?: string[];
         };
         TopicPage: {

@@ -103,6 +103,13 @@ func (m *jobModel) delivered(value string, sent, now time.Time) error {
 	return nil
 }
 
+func (m *jobModel) acceptedBefore(value string, t time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	j := m.jobs[value]
+	return j != nil && !j.acceptedAt.IsZero() && j.acceptedAt.Before(t)
+}
+
 // decide returns what a worker does with a delivery, and notes an accept before it is sent.
 func (m *jobModel) decide(value string, delivery int) behavior {
 	m.mu.Lock()

@@ -95,7 +95,24 @@ func produceJobs(w *worker) {
 	}
 }
 
-// administerJobs trims the jobs, and redeploys the paused queue.
+// copyQueue creates a queue with the state of the main queue, and checks that it delivers no job that was finished before.
+func (w *worker) copyQueue() {
+	path, began := "/v1/queues/"+w.newValue(), time.Now()
+	defer w.cluster.send(w.ctx, w.anyNode(), "DELETE "+path, "") // a queue that is left behind affects no check
+	settings := toJSON(object{"topics": []string{jobs}, "state_from": jobs, "dead_letter_topic": nil, "lock_ms": 1000})
+	var page struct{ Records []delivery }
+	if w.cluster.send(w.active, w.anyNode(), "PUT "+path, settings, jsonType).err() != nil ||
+		w.cluster.send(w.active, w.anyNode(), "POST "+path+"/receive", `{"limit":20}`, jsonType).decode(&page) != nil {
+		return // faults make requests fail
+	}
+	for _, d := range page.Records {
+		if w.jobs.acceptedBefore(unpadded(d.Value), began) {
+			w.violate("repeated by a copy: %s delivers %s, which was accepted before the state was copied", path, unpadded(d.Value))
+		}
+	}
+}
+
+// administerJobs trims the jobs, redeploys the paused queue, and copies the main queue.
 // The operations move-leader and reassign also move the queue's partitions.
 func administerJobs(w *worker) {
 	for w.next(2500) {
@@ -105,6 +122,9 @@ func administerJobs(w *worker) {
 			w.jobs.addUnsureTrim(p.partition, before)
 		}
 		_ = w.redeployPaused(w.cluster.client, w.anyNode) // faults make requests fail
+		if !w.uses("standby") {                           // its checks compare all queues
+			w.copyQueue()
+		}
 	}
 }
 

@@ -171,6 +171,10 @@ class Partition(TypedDict):
     """
     The size of the records in tiered storage, including those that are also on the disks.
     """
+    warnings: NotRequired[list[str]]
+    """
+    Present in the response to a reassignment that leaves fewer replicas.
+    """
 
 
 QueueBlocked: TypeAlias = str
@@ -388,6 +392,7 @@ QueueSettings = TypedDict(
     {
         "topics": NotRequired[list[str]],
         "from": NotRequired[str | None],
+        "state_from": NotRequired[str | None],
         "lock_ms": NotRequired[int | None],
         "timeout_ms": NotRequired[int | None],
         "max_age_ms": NotRequired[int | None],
@@ -996,6 +1001,10 @@ class Topic(TypedDict):
     """
     The number of replicas of each partition. If reassignments have made them differ, the largest number.
     """
+    automatic_replication: NotRequired[bool]
+    """
+    True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
+    """
     configs: dict[str, str]
     """
     The configs that were set explicitly.
@@ -1017,7 +1026,7 @@ class Topic(TypedDict):
     stats: NotRequired[TopicStats]
     warnings: NotRequired[list[str]]
     """
-    Present in the response to a change that maps keys to other partitions: more partitions, or another `chronik.partitioner`.
+    Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`.
     """
 
 
