@@ -232,7 +232,7 @@ func TestApplyShowsEachWarningOnce(t *testing.T) {
 		if got := applies(t, fmt.Sprintf(before, output), exitOK, "created", "--output", output); strings.Contains(got.out, "warning") {
 			t.Errorf("a warning without a cause: %s", got.out)
 		}
-		want := []string{"with another partitioner", "removing topic " + output}
+		want := []string{"with another partitioner", "removing topic " + output, "with more partitions"}
 		for _, flag := range []string{"--dry-run", "--allow-data-loss"} {
 			got := applies(t, fmt.Sprintf(after, output), exitOK, "update", "--output", output, flag)
 			for _, text := range want {
@@ -240,7 +240,6 @@ func TestApplyShowsEachWarningOnce(t *testing.T) {
 					t.Errorf("%s, %s: want %q once in %+v", output, flag, text, got)
 				}
 			}
-			want = append(want, "with more partitions") // a node cannot validate this change
 		}
 	}
 }
@@ -252,7 +251,7 @@ func TestApplyWithoutAuthentication(t *testing.T) {
 	applies(t, "topics: [{name: b}, {name: a}]", exitFailed, "update topic a: records older than 7d are deleted")
 	applies(t, "topics: [{name: a}]", exitOK, `"data_loss":"records older`, "--dry-run", "-o", "json")
 	applies(t, "{}", exitUsage, "requires --dry-run", "--exit-code")
-	const want = "topics:\n  - name: a\n    partitions: 1\n    replication_factor: 1\n    configs:\n      retention.ms: 30d\n" +
+	const want = "topics:\n  - name: a\n    partitions: 1\n    configs:\n      retention.ms: 30d\n" +
 		"queues: []\nschedules: []\nschemas: []\n"
 	if got := must(t, "", "export"); got != want {
 		t.Errorf("got\n%s", got)

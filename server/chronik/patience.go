@@ -67,6 +67,9 @@ func (c *complaints) Begin() {
 // Retrying implements client.RetryObserver.
 func (c *complaints) Retrying(err error) { c.say(err, time.Now()) }
 
+// Warned prints the warnings of a worker's receive.
+func (c *complaints) Warned(warnings []string) { printWarnings(Streams{Err: c.out}, warnings...) }
+
 func (c *complaints) say(err error, now time.Time) {
 	what := "" // no answer, in one way or another
 	if problem, ok := errors.AsType[*client.Problem](err); ok {

@@ -39,6 +39,7 @@ type QueueCreateCmd struct {
 	QueueFlags  `embed:""`
 	Paused      bool `name:"paused" help:"Deliver nothing until the queue is resumed."`
 	IfNotExists bool `name:"if-not-exists" help:"Succeed if the queue already exists, and leave it unchanged."`
+	DryRunFlag  `embed:""`
 }
 
 // Help shows examples.
@@ -52,6 +53,7 @@ is printed once, to stdout, unless you supply it with --push-secret-file.
 Examples:
 
     chronik queue create workers --topic jobs
+    chronik queue create processors --topic jobs --state-from workers --dry-run
     chronik queue create mail --topic orders --ordering key --max-deliveries 10 --backoff 5s,1m
     chronik queue create billing --topic orders --push-url http://localhost:3000/hook
     chronik queue create europe --topic orders --where 'json.region == "eu"' --rate-limit 100/1m`
@@ -77,8 +79,9 @@ func (c QueueCreateCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
+	spec.ValidateOnly = c.DryRun
 	q, err := api.CreateQueue(ctx, c.Name, spec)
-	result := "created"
+	result := c.outcome("created")
 	if isCode(err, "queue_exists") {
 		if !c.IfNotExists {
 			return fmt.Errorf("queue %s already exists: change it with \"chronik queue alter\", or add --if-not-exists", c.Name)
@@ -94,6 +97,7 @@ func (c QueueCreateCmd) Run(ctx context.Context, streams Streams) error {
 
 // reportQueue prints the result of a change, with the signing secret if the change generated one.
 func reportQueue(streams Streams, asJSON bool, q *client.Queue, result string) error {
+	printWarnings(streams, q.Warnings...)
 	if asJSON {
 		return writeJSON(streams.Out, q)
 	}
@@ -123,13 +127,14 @@ type QueueAlterCmd struct {
 	NoPush          bool     `name:"no-push" help:"Turn push delivery off."`
 	Pause           bool     `name:"pause" xor:"pause" help:"Stop delivering records. Locked records can still be acknowledged."`
 	Resume          bool     `name:"resume" xor:"pause" help:"Deliver records again."`
+	DryRunFlag      `embed:""`
 }
 
 // Help shows examples.
 func (QueueAlterCmd) Help() string {
-	return `Settings that you do not name stay as they are. --from applies only to topics that are added.
-A new --push-url discards the Authorization header and the custom headers unless you set them
-again. After the secret changes, requests are signed with both secrets for 24 hours.
+	return `Settings that you do not name stay as they are. --from and --state-from apply only to topics
+that are added. A new --push-url discards the Authorization header and the custom headers unless
+you set them again. After the secret changes, requests are signed with both secrets for 24 hours.
 
 Examples:
 
@@ -166,12 +171,12 @@ func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
+	spec.ValidateOnly = c.DryRun
 	q, err := api.AlterQueue(ctx, c.Name, spec)
 	if err != nil {
 		return err
 	}
-	printWarnings(streams, q.Warnings...)
-	return reportQueue(streams, c.JSON(), &q, "altered")
+	return reportQueue(streams, c.JSON(), &q, c.outcome("altered"))
 }
 
 // QueueListCmd lists queues.

@@ -18,6 +18,7 @@ import (
 // QueueFlags are the settings that "queue create" and "queue alter" share. The node checks their ranges.
 type QueueFlags struct {
 	From              nonEmpty     `name:"from" placeholder:"WHERE" help:"Where to start in a topic: earliest, latest, or a time (in your time zone unless it includes one)."`
+	StateFrom         nonEmpty     `name:"state-from" placeholder:"QUEUE" help:"Start in each added topic with a copy of this queue's state, so that its finished jobs are not repeated."`
 	Lock              milliseconds `name:"lock" placeholder:"DURATION" help:"How long a worker holds a record unless it renews the lock."`
 	Timeout           milliseconds `name:"timeout" xor:"timeout" placeholder:"DURATION" help:"Time limit of each delivery to a worker, after which it has failed."`
 	MaxAge            milliseconds `name:"max-age" xor:"max-age" placeholder:"DURATION" help:"Do not deliver a job later than this after it became due."`
@@ -45,7 +46,7 @@ func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.Queu
 	spec := client.QueueSpec{
 		From: string(f.From), LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
 		DeadLetterTopic: string(f.DeadLetterTopic), NoDeadLetters: f.NoDeadLetters, Ordering: string(f.Ordering), Where: string(f.Where),
-		TimeoutMs: int64(f.Timeout), MaxAgeMs: int64(f.MaxAge),
+		TimeoutMs: int64(f.Timeout), MaxAgeMs: int64(f.MaxAge), StateFrom: string(f.StateFrom),
 	}
 	if f.RateLimit.Deliveries > 0 {
 		spec.RateLimit = new(client.RateLimit(f.RateLimit))

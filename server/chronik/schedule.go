@@ -34,7 +34,7 @@ func (s ScheduleSelection) alter(ctx context.Context, streams Streams, api *clie
 	if err != nil {
 		return err
 	}
-	if altered.Owner != "" {
+	if altered.Owner != "" && !spec.ValidateOnly {
 		result += "; it now writes as " + printable(altered.Owner)
 	}
 	return s.report(streams, &altered, result)
@@ -114,6 +114,7 @@ type ScheduleAlterCmd struct {
 	ScheduleFlags     `embed:""`
 	ReplaceRecord     bool `name:"replace-record" help:"Remove the key, headers and partition that you do not name. Requires --value or --file."`
 	TakeOver          bool `name:"take-over" help:"Become the owner, even if you change no setting."`
+	DryRunFlag        `embed:""`
 }
 
 // Help shows examples.
@@ -156,7 +157,8 @@ func (c ScheduleAlterCmd) Run(ctx context.Context, streams Streams) error {
 		}
 		spec.Record = withDefaults(spec.Record, current.Record)
 	}
-	return c.alter(ctx, streams, api, spec, "altered")
+	spec.ValidateOnly = c.DryRun
+	return c.alter(ctx, streams, api, spec, c.outcome("altered"))
 }
 
 // ScheduleListCmd lists schedules.

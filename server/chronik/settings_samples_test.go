@@ -72,6 +72,7 @@ func queueSamples(t *testing.T, hook string) map[string]sample {
 			flags:  []string{"--push-header=X-Key: key-a", "--push-header=X-Key: key-b"}, secret: true,
 		},
 		"push.header_names":  {skip: "It only keeps the stored push.headers."},
+		"state_from":         {skip: "It is an action, which copies the state of another queue."},
 		"push.rotate_secret": {skip: "It is an action, which replaces push.secret."},
 		"validate_only":      {skip: onlyValidates},
 	}

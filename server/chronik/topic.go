@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -14,7 +15,7 @@ type TopicCmd struct {
 	Create   TopicCreateCmd   `cmd:"" help:"Create a topic."`
 	List     TopicListCmd     `cmd:"" aliases:"ls" help:"List topics."`
 	Describe TopicDescribeCmd `cmd:"" help:"Show a topic's partitions, offsets and configs."`
-	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or add partitions."`
+	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or replication factor, or add partitions."`
 	Delete   TopicDeleteCmd   `cmd:"" aliases:"rm" help:"Delete topics and their records."`
 	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from a backup."`
 	Sign     TopicSignCmd     `cmd:"" help:"Print an expiring URL that reads or writes a topic without credentials."`
@@ -54,6 +55,7 @@ func (c TopicCreateCmd) Run(ctx context.Context, streams Streams, api *client.Cl
 	if err != nil {
 		return err
 	}
+	printWarnings(streams, topic.Warnings...)
 	if c.JSON() {
 		return writeJSON(streams.Out, topic)
 	}
@@ -180,12 +182,14 @@ func writeConfigs(w io.Writer, configs []client.ConfigEntry) error {
 
 // TopicAlterCmd changes one topic.
 type TopicAlterCmd struct {
-	Remote     `embed:""`
-	Name       string        `arg:"" name:"topic" help:"Name of the topic."`
-	Config     topicSettings `name:"config" short:"c" placeholder:"NAME=VALUE" help:"Set a topic config. Repeatable."`
-	Unset      []string      `name:"unset" placeholder:"NAME" help:"Reset a topic config to its default. Repeatable."`
-	Partitions partitions    `name:"partitions" short:"P" placeholder:"N" help:"Increase the number of partitions to this total."`
-	Force      bool          `name:"force" help:"Add partitions to a compacted topic, even though keys will map to different partitions."`
+	Remote            `embed:""`
+	Name              string        `arg:"" name:"topic" help:"Name of the topic."`
+	Config            topicSettings `name:"config" short:"c" placeholder:"NAME=VALUE" help:"Set a topic config. Repeatable."`
+	Unset             []string      `name:"unset" placeholder:"NAME" help:"Reset a topic config to its default. Repeatable."`
+	Partitions        partitions    `name:"partitions" short:"P" placeholder:"N" help:"Increase the number of partitions to this total."`
+	Force             bool          `name:"force" help:"Add partitions to a compacted topic, even though keys will map to different partitions."`
+	ReplicationFactor replicas      `name:"replication-factor" short:"R" placeholder:"N" help:"Add or remove replicas until each partition has this number."`
+	DryRunFlag        `embed:""`
 }
 
 // Help shows examples.
@@ -193,11 +197,12 @@ func (TopicAlterCmd) Help() string {
 	return `Examples:
 
     chronik topic alter orders -c retention.ms=1h --unset segment.bytes
-    chronik topic alter orders -c retention.bytes=20GiB
+    chronik topic alter orders -c retention.bytes=20GiB --dry-run
+    chronik topic alter orders --replication-factor 1
     chronik topic alter orders --partitions 24`
 }
 
-// Run applies configs first, then partitions, and shows the result.
+// Run sends the changes one after another, and shows the result.
 func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 	changes := make(map[string]*string, len(c.Config)+len(c.Unset))
 	for name, value := range c.Config {
@@ -209,8 +214,8 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 		}
 		changes[name] = nil
 	}
-	if len(changes) == 0 && c.Partitions == 0 {
-		return usagef("nothing to change: use --config, --unset or --partitions")
+	if len(changes) == 0 && c.Partitions == 0 && c.ReplicationFactor == 0 {
+		return usagef("nothing to change: use --config, --unset, --partitions or --replication-factor")
 	}
 	api, err := c.client(ctx, streams)
 	if err != nil {
@@ -218,23 +223,44 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	var topic client.Topic
-	if len(changes) > 0 {
-		if topic, err = api.AlterTopic(ctx, c.Name, changes); err != nil {
+	var warnings []string
+	for _, r := range c.requests(changes) {
+		if c.DryRun {
+			r.body["validate_only"] = true
+		}
+		topic = client.Topic{}
+		if err := api.Call(ctx, r.method, client.Path("topics", c.Name)+r.route, r.body, &topic); err != nil {
 			return err
 		}
 		printWarnings(streams, topic.Warnings...)
-	}
-	if c.Partitions != 0 {
-		if topic, err = api.AddPartitions(ctx, c.Name, int32(c.Partitions), c.Force); err != nil {
-			return err
-		}
-		printWarnings(streams, topic.Warnings...)
+		warnings = append(warnings, topic.Warnings...)
 	}
 	if c.JSON() {
+		topic.Warnings = warnings
 		return writeJSON(streams.Out, topic)
 	}
-	_, err = fmt.Fprintf(streams.Err, "topic %s altered\n", topic.Name)
+	_, err = fmt.Fprintf(streams.Err, "topic %s %s\n", topic.Name, c.outcome("altered"))
 	return err
+}
+
+// topicRequest is one request of a change. route follows the path of the topic.
+type topicRequest struct {
+	method, route string
+	body          map[string]any
+}
+
+// requests adds partitions last, so that they get the new replication factor.
+func (c TopicAlterCmd) requests(configs map[string]*string) (list []topicRequest) {
+	if len(configs) > 0 {
+		list = append(list, topicRequest{http.MethodPatch, "", map[string]any{"configs": configs}})
+	}
+	if c.ReplicationFactor != 0 {
+		list = append(list, topicRequest{http.MethodPut, "/replication", map[string]any{"replication_factor": int16(c.ReplicationFactor)}})
+	}
+	if c.Partitions != 0 {
+		list = append(list, topicRequest{http.MethodPost, "/partitions", map[string]any{"count": int32(c.Partitions), "force": c.Force}})
+	}
+	return list
 }
 
 // TopicDeleteCmd deletes topics.

@@ -177,6 +177,7 @@ type UserAlterCmd struct {
 	NoRoles       bool     `name:"no-roles" xor:"roles" help:"Remove all roles."`
 	NewPassword   bool     `name:"new-password" xor:"password" help:"Generate a new password and print it."`
 	PasswordStdin bool     `name:"password-stdin" xor:"password" help:"Read the new password from stdin."`
+	DryRunFlag    `embed:""`
 }
 
 // Help shows examples.
@@ -222,6 +223,9 @@ func (c UserAlterCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
+	if c.DryRun {
+		return c.preview(ctx, streams, api, rules)
+	}
 	if len(rules) > 0 {
 		if _, err := api.User(ctx, c.Name); err != nil { // rights of nobody would wait for whoever gets the name
 			return err
@@ -260,6 +264,28 @@ func (c UserAlterCmd) Run(ctx context.Context, streams Streams) error {
 	} else {
 		fmt.Fprintf(streams.Err, "user %s has a new password\n", c.Name)
 	}
+	return err
+}
+
+// preview prints what Run would change. The routes of users cannot validate a change, so it only checks that the user exists.
+func (c UserAlterCmd) preview(ctx context.Context, streams Streams, api *client.Client, rules []client.ACL) error {
+	u, err := api.User(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	for _, rule := range rules {
+		fmt.Fprintln(streams.Err, "would add:", aclText(rule))
+	}
+	if len(c.Roles) > 0 || c.NoRoles {
+		fmt.Fprintf(streams.Err, "would replace the roles %s with %s\n", list(u.Roles), list(c.Roles))
+	}
+	if c.NewPassword || c.PasswordStdin {
+		fmt.Fprintln(streams.Err, "would set the password, and revoke the sessions of a different one")
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, u)
+	}
+	_, err = fmt.Fprintf(streams.Err, "user %s %s\n", u.Name, c.outcome("altered"))
 	return err
 }
 

@@ -34,7 +34,7 @@ func (c *Cluster) Check(ctx context.Context, s *State, steps []Step) error {
 	return manifest.JoinErrors(errs)
 }
 
-// validates sends a body that has validate_only, and adds the response's warnings unless warnings is nil.
+// validates sends a body that has validate_only, and keeps the response's warnings unless warnings is nil.
 func validates(method, path string, body any, warnings *Warnings) check {
 	return func(ctx context.Context, c *Cluster, _ *State) error {
 		var response struct {
@@ -42,19 +42,19 @@ func validates(method, path string, body any, warnings *Warnings) check {
 		}
 		err := c.Retry(ctx, func(ctx context.Context) error { return c.API.Call(ctx, method, path, body, &response) })
 		if warnings != nil {
-			warnings.add(response.Warnings)
+			warnings.update(response.Warnings)
 		}
 		return err
 	}
 }
 
-func validatesTopic(spec client.TopicSpec) check {
+func validatesTopic(spec client.TopicSpec, warnings *Warnings) check {
 	path := client.Path("topics", spec.Name)
 	spec.Name = ""
 	return validates(http.MethodPut, path, struct {
 		client.TopicSpec
 		ValidateOnly bool `json:"validate_only"`
-	}{spec, true}, nil)
+	}{spec, true}, warnings)
 }
 
 var errNotAdmin = errors.New("that requires an administrator's password or the secret file, and an API token is not enough")

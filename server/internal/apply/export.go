@@ -140,6 +140,9 @@ func (e *exporter) topics() error {
 			return fmt.Errorf("exporting topic %s requires DescribeConfigs on it", name)
 		}
 		entry := topicEntry(t)
+		if t.AutomaticReplication { // another cluster has its own default
+			entry.ReplicationFactor = 0
+		}
 		if deadLetters[name] && t.Configs[messageLimit] == "" { // see wantedConfigs
 			entry.Unset = []string{messageLimit}
 		}

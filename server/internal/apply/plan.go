@@ -34,7 +34,7 @@ type Step struct {
 	Details []string `json:"details,omitempty"`
 	// Loss says which records or state the step destroys, if any.
 	Loss string `json:"data_loss,omitempty"`
-	// Warnings grow while the step is checked and run. They are nil if its requests cannot return any.
+	// Warnings are set when the step is checked and run. They are nil if its requests cannot return any.
 	Warnings *Warnings `json:"warnings,omitzero"`
 
 	at    manifest.Position
@@ -48,12 +48,11 @@ type Warnings []string
 // IsZero reports whether there are none.
 func (w *Warnings) IsZero() bool { return w == nil || len(*w) == 0 }
 
-// add skips repeats, because a change returns the same warnings as its validation.
-func (w *Warnings) add(texts []string) {
-	for _, text := range texts {
-		if !slices.Contains(*w, text) {
-			*w = append(*w, text)
-		}
+// update replaces the warnings of a validation with those of the change, whose numbers are newer. A retry that
+// finds the change already made has no warnings, and keeps the earlier list.
+func (w *Warnings) update(texts []string) {
+	if len(texts) > 0 {
+		*w = texts
 	}
 }
 

@@ -37,18 +37,24 @@ func queueOwners(q client.Queue) []string {
 
 func headerNames(p *client.QueuePush) []string { return *cmp.Or(p.HeaderNames, &[]string{}) }
 
-// planQueues plans a queue after those whose dead letters it reads, because they create those topics.
+// planQueues plans a queue after those whose dead letters it reads, because they create those topics, and after
+// those that copy its state, because it may lose their topics.
 func (p *planner) planQueues() {
-	writers := map[string][]int{}
+	writers, copiers := map[string][]int{}, map[string][]int{}
 	for i, q := range p.want.Queues {
 		writers[q.Spec.DeadLetterTopic] = append(writers[q.Spec.DeadLetterTopic], i)
+		if q.Spec.StateFrom != "" {
+			copiers[q.Spec.StateFrom] = append(copiers[q.Spec.StateFrom], i)
+		}
 	}
 	finished := map[int]bool{} // false while its writers are visited
 	var visit func(int)
 	visit = func(i int) {
 		q := p.want.Queues[i]
 		if done, started := finished[i]; started {
-			if !done {
+			if !done && len(copiers[q.Name]) > 0 {
+				p.failf(q.At, "queue %s must change both before and after a queue that copies its state: use two runs", q.Name)
+			} else if !done {
 				p.failf(q.At, "other queues would return the dead letters of queue %s to it: change a dead_letter_topic", q.Name)
 			}
 			return
@@ -59,6 +65,14 @@ func (p *planner) planQueues() {
 				visit(writer)
 			}
 		}
+		for _, copier := range copiers[q.Name] {
+			loses := func(topic string) bool {
+				return slices.Contains(p.have.Queues[q.Name].Topics, topic) && !slices.Contains(q.Spec.Topics, topic)
+			}
+			if slices.ContainsFunc(p.addedTopics(p.want.Queues[copier]), loses) {
+				visit(copier)
+			}
+		}
 		finished[i] = true
 		p.planQueue(q)
 	}
@@ -67,8 +81,19 @@ func (p *planner) planQueues() {
 	}
 }
 
+// addedTopics returns the topics that a queue does not read yet.
+func (p *planner) addedTopics(want manifest.Queue) []string {
+	return slices.DeleteFunc(slices.Clone(want.Spec.Topics), func(topic string) bool { return slices.Contains(p.have.Queues[want.Name].Topics, topic) })
+}
+
 func (p *planner) planQueue(want manifest.Queue) {
 	have, exists := p.have.Queues[want.Name]
+	if source := want.Spec.StateFrom; source != "" && len(p.addedTopics(want)) == 0 {
+		if _, remains := p.have.Queues[source]; remains {
+			p.notef("%s: state_from has no effect, because queue %s already reads its topics", want.At, want.Name)
+		}
+		want.Spec.StateFrom = ""
+	}
 	before := queueEntry(have)
 	p.checkQueueTopics(before.Spec, want)
 
@@ -107,12 +132,13 @@ func (p *planner) planQueue(want manifest.Queue) {
 	step.check = p.checkQueue(want.Name, spec, spec.DeadLetterTopic != before.Spec.DeadLetterTopic, newOwner != nil, step.Warnings)
 	step.run = func(ctx context.Context, api *client.Client) error {
 		if !exists {
-			if _, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
+			if q, err := api.CreateQueue(ctx, want.Name, spec); !hasCode(err, "queue_exists") {
+				step.Warnings.update(q.Warnings)
 				return err
 			}
 		}
 		q, err := api.AlterQueue(ctx, want.Name, spec)
-		step.Warnings.add(q.Warnings)
+		step.Warnings.update(q.Warnings)
 		return err
 	}
 	p.add(step)
@@ -141,10 +167,8 @@ func (p *planner) checkQueue(name string, trial client.QueueSpec, redirects, tak
 
 // checkQueueTopics checks only topics that the queue gains, as a node does.
 func (p *planner) checkQueueTopics(before client.QueueSpec, want manifest.Queue) {
-	for _, topic := range want.Spec.Topics {
-		if !slices.Contains(before.Topics, topic) {
-			p.requireTopic(want.At, topic)
-		}
+	for _, topic := range p.addedTopics(want) {
+		p.requireTopic(want.At, topic)
 	}
 	dead := want.Spec.DeadLetterTopic
 	if dead == "" || dead == before.DeadLetterTopic {

@@ -108,7 +108,7 @@ func TestPlan(t *testing.T) {
 			want: "topics: [{name: a, partitions: 2, configs: {cleanup.policy: compact}}]",
 		},
 		{name: "fewer partitions", have: "topics: [{name: a, partitions: 3}]", want: "topics: [{name: a, partitions: 2}]", fails: "stdin:1: topic a has 3 partitions"},
-		{name: "other replicas", have: a, want: "topics: [{name: a, replication_factor: 3}]", fails: "reassign"},
+		{name: "more replicas than nodes", have: a, want: "topics: [{name: a, replication_factor: 3}]", fails: "1 node(s)"},
 		{name: "too many replicas", want: "topics: [{name: a, replication_factor: 3}]", fails: "1 node(s)"},
 		{name: "hidden configs", want: a, change: func(s *State) { s.Topics["a"] = client.Topic{ConfigsHidden: true} }, fails: "DescribeConfigs"},
 		{name: "no prune", have: a + schedule, want: "{topics: [], schedules: []}"},

@@ -20,6 +20,8 @@ import (
 // messageLimit is the config that a queue raises in a dead-letter topic that it creates.
 const messageLimit = "max.message.bytes"
 
+const minInsync = "min.insync.replicas"
+
 const keysMove = "keys of the compacted topic move to other partitions, where their current values are not found"
 
 // managedElsewhere reports whether a topic belongs to the nodes or to a mirror.
@@ -51,14 +53,15 @@ func (p *planner) planTopics() {
 			p.failf(want.At, "topic %s is internal or belongs to a mirror: remove it from the files", want.Name)
 		case have.ConfigsHidden:
 			p.failf(want.At, "comparing topic %s requires DescribeConfigs on it", want.Name)
+		case int(want.ReplicationFactor) > max(p.have.Nodes, int(have.ReplicationFactor)):
+			p.failf(want.At, "topic %s has replication_factor %d, but the cluster has %d node(s)", want.Name, want.ReplicationFactor, p.have.Nodes)
 		case exists:
 			p.updateTopic(have, want)
-		case int(want.ReplicationFactor) > p.have.Nodes:
-			p.failf(want.At, "topic %s has replication_factor %d, but the cluster has %d node(s)", want.Name, want.ReplicationFactor, p.have.Nodes)
 		default:
+			warnings := new(Warnings)
 			p.add(Step{
 				Action: Create, Kind: "topic", Name: want.Name, Details: manifest.Differences(nil, want), at: want.At,
-				check: validatesTopic(want.TopicSpec),
+				Warnings: warnings, check: validatesTopic(want.TopicSpec, warnings),
 				run: func(ctx context.Context, api *client.Client) error {
 					_, err := api.EnsureTopic(ctx, want.TopicSpec)
 					return err
@@ -85,29 +88,70 @@ func (p *planner) updateTopic(have client.Topic, want manifest.Topic) {
 	if want.Partitions < have.Partitions {
 		p.failf(want.At, "topic %s has %d partitions, and none can be removed: write \"partitions: %[2]d\"", want.Name, have.Partitions)
 	}
-	if want.ReplicationFactor != 0 && want.ReplicationFactor != have.ReplicationFactor {
-		p.failf(want.At, "topic %s has replication_factor %d, which only a reassignment can change: reassign its partitions, "+
-			"or correct or remove the field", want.Name, have.ReplicationFactor)
+	// min.insync.replicas must not exceed the replication factor after any step.
+	if want.ReplicationFactor > have.ReplicationFactor {
+		p.updateReplication(have, want)
 	}
 	if !maps.Equal(have.Configs, want.Configs) {
 		p.updateConfigs(have, want)
 	}
-	if want.Partitions <= have.Partitions {
-		return
+	if want.ReplicationFactor != 0 && want.ReplicationFactor < have.ReplicationFactor {
+		p.updateReplication(have, want)
 	}
+	if want.Partitions > have.Partitions {
+		p.addPartitions(have, want)
+	}
+}
+
+func (p *planner) updateReplication(have client.Topic, want manifest.Topic) {
+	change := client.TopicReplication{ReplicationFactor: want.ReplicationFactor}
 	step := Step{
-		Action: Update, Kind: "topic", Name: want.Name, at: want.At, check: needs(auth.Alter, auth.Topic, want.Name),
+		Action: Update, Kind: "topic", Name: want.Name, at: want.At, Warnings: new(Warnings),
+		Details: []string{fmt.Sprintf("replication_factor: %d -> %d", have.ReplicationFactor, want.ReplicationFactor)},
+	}
+	if want.ReplicationFactor < have.ReplicationFactor { // exports of 0.5.0 have the factor of the exported cluster
+		step.Loss = "replicas of each partition are deleted"
+	}
+	trial := change
+	trial.ValidateOnly = true
+	step.check = validates(http.MethodPut, client.Path("topics", want.Name, "replication"), trial, step.Warnings)
+	if least, _ := strconv.Atoi(have.Configs[minInsync]); least > int(want.ReplicationFactor) { // until the configs have changed
+		step.check = needsOnCluster(auth.Alter)
+	}
+	step.run = func(ctx context.Context, api *client.Client) error {
+		t, err := api.SetReplication(ctx, want.Name, change)
+		step.Warnings.update(t.Warnings)
+		return err
+	}
+	p.add(step)
+}
+
+func (p *planner) addPartitions(have client.Topic, want manifest.Topic) {
+	step := Step{
+		Action: Update, Kind: "topic", Name: want.Name, at: want.At,
 		Details: []string{fmt.Sprintf("partitions: %d -> %d", have.Partitions, want.Partitions)}, Warnings: new(Warnings),
 	}
 	compacted := p.effective(want.Configs).Compact
 	if compacted {
 		step.Loss = keysMove
 	}
+	// The trial is forced, because the topic may be compacted only until its configs have changed.
+	trial := map[string]any{"count": want.Partitions, "force": true, "validate_only": true}
+	validate := validates(http.MethodPost, client.Path("topics", want.Name, "partitions"), trial, step.Warnings)
+	step.check = func(ctx context.Context, c *Cluster, s *State) error {
+		if err := needs(auth.Alter, auth.Topic, want.Name)(ctx, c, s); err != nil {
+			return err
+		}
+		if err := validate(ctx, c, s); !hasCode(err, "unknown_field") { // 0.5.0 cannot validate it
+			return err
+		}
+		return nil
+	}
 	step.run = func(ctx context.Context, api *client.Client) error {
 		t, err := api.Topic(ctx, want.Name) // the response of an earlier attempt may have been lost
 		if err == nil && t.Partitions != want.Partitions {
 			t, err = api.AddPartitions(ctx, want.Name, want.Partitions, compacted)
-			step.Warnings.add(t.Warnings)
+			step.Warnings.update(t.Warnings)
 		}
 		return err
 	}
@@ -127,14 +171,17 @@ func (p *planner) updateConfigs(have client.Topic, want manifest.Topic) {
 	}
 	after := topicEntry(have)
 	after.Configs = want.Configs
-	warnings := new(Warnings)
+	warnings, trial := new(Warnings), maps.Clone(changes)
+	if want.ReplicationFactor > have.ReplicationFactor { // a node would compare it with the present factor
+		delete(trial, minInsync)
+	}
 	p.add(Step{
 		Action: Update, Kind: "topic", Name: want.Name, Details: manifest.Differences(topicEntry(have), after), at: want.At,
 		Loss: recordLoss(p.effective(have.Configs), p.effective(want.Configs)), Warnings: warnings,
-		check: validates(http.MethodPatch, client.Path("topics", want.Name), map[string]any{"configs": changes, "validate_only": true}, warnings),
+		check: validates(http.MethodPatch, client.Path("topics", want.Name), map[string]any{"configs": trial, "validate_only": true}, warnings),
 		run: func(ctx context.Context, api *client.Client) error {
 			t, err := api.AlterTopic(ctx, want.Name, changes)
-			warnings.add(t.Warnings)
+			warnings.update(t.Warnings)
 			return err
 		},
 	})

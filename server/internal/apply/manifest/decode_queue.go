@@ -35,6 +35,7 @@ func decodeQueue(o *object) {
 		MaxAgeMs: o.millis("max_age_ms", 0), MaxDeliveries: o.count("max_deliveries", 32, d.MaxDeliveries),
 		MaxLocked: o.count("max_locked", 32, d.MaxLocked), BackoffMs: d.BackoffMs, DeadLetterTopic: d.DeadLetterTopic,
 		Ordering: o.choice("ordering", "none", "key"), Where: strings.TrimSpace(o.string("where", "")),
+		StateFrom: strings.TrimSpace(o.string("state_from", "")),
 	}
 	if len(q.Spec.Topics) == 0 {
 		o.failf(o.place("topics"), "a queue needs the field topics, with at least one name")

@@ -145,6 +145,7 @@ func (q Queue) node() *yaml.Node {
 	m.text("name", q.Name, "")
 	m.set("topics", inline(sequence(s.Topics, text)))
 	m.text("from", s.From, d.From)
+	m.text("state_from", s.StateFrom, "")
 	m.millis("lock_ms", s.LockMs, d.LockMs)
 	m.millis("timeout_ms", s.TimeoutMs, 0)
 	m.millis("max_age_ms", s.MaxAgeMs, 0)
