@@ -88,3 +88,46 @@ func TestBrowserQueues(t *testing.T) {
 	value[bool](s.tab, `document.querySelector("[data-queue^='<'] a").click(), true`)
 	s.awaitText(odd, "This queue has no dead-letter topic")
 }
+
+// A change with warnings waits for a confirmation, which an edit of the form withdraws.
+func TestBrowserConfirmsARepeatOfJobs(t *testing.T) {
+	t.Parallel()
+	browser(t)
+	c := servertest.StartCluster(t, 1)
+	s := &site{tab: openTab(t, c.Nodes[0].URL), cluster: c}
+	api, err := client.New(c.Nodes[0].URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	if _, err := api.Append(t.Context(), "jobs", client.OutRecord{Value: []byte("job")}, "", client.ProduceOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := api.CreateQueue(t.Context(), "old", client.QueueSpec{Topics: []string{"jobs"}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := api.PurgeQueue(t.Context(), "old", false); err != nil {
+		t.Fatal(err)
+	}
+
+	s.show("queues")
+	s.openDialog("New queue")
+	s.fill("name", "new")
+	s.fill("topics", "jobs")
+	s.press("Create")
+	s.awaitText("Nothing has changed yet", "will deliver 1 existing record of topic jobs")
+	s.checkAccessibility("confirmation")
+	s.shot("confirmation")
+	s.fill("stateFrom", "old")
+	s.await(`!document.querySelector("[data-confirmation]")`)
+	s.press("Create")
+	s.awaitText("takes over 0 unfinished jobs")
+	if q, err := api.Queue(t.Context(), "new"); !client.IsStatus(err, 404) {
+		t.Fatalf("before the confirmation: %+v, %v", q, err)
+	}
+	s.press("Create anyway")
+	s.await(`!document.querySelector("dialog[open]")`)
+	if q, err := api.Queue(t.Context(), "new"); err != nil || q.Waiting != 0 {
+		t.Errorf("%+v, %v", q, err)
+	}
+}

@@ -20,10 +20,11 @@ export function QueueForm(/** @type {UI.Dialog & {queue?: API.Queue, saved: (nam
   const inputs = useInputs(before), {form, text, checkbox} = inputs;
   const vars = {queue: queue?.name ?? form.name.trim()};
   if (secret) return html`<${SecretDialog} title="Signing secret" text=${secret} close=${() => saved(vars.queue)} />`;
+  /** @type {(body: object) => Promise<API.Queue & {warnings?: string[]}>} */
+  const send = (body) => (queue ? patch(path, {vars, body}) : put(path, {vars, body, headers: {'If-None-Match': '*'}}));
+  const validate = async () => (await send(trialOf(changeOf(form, before)))).warnings;
   const submit = async () => {
-    const body = changeOf(form, before);
-    /** @type {API.Queue} */
-    const {push} = await (queue ? patch(path, {vars, body}) : put(path, {vars, body, headers: {'If-None-Match': '*'}}));
+    const {push} = await send(changeOf(form, before));
     if (push?.secret) setSecret(push.secret);
     else saved(vars.queue);
   };
@@ -34,7 +35,8 @@ export function QueueForm(/** @type {UI.Dialog & {queue?: API.Queue, saved: (nam
   const what = (queue ? 'Change the settings' : 'Create this queue') + (hidden ? ' (fill in the credentials)' : '');
   return html`
     <${FormDialog} title=${queue ? 'Edit queue' : 'New queue'} button=${queue ? 'Save' : 'Create'} wide
-      submit=${submit} close=${close} disabled=${unchanged} commands=${body ? [[what, command]] : []}>
+      submit=${submit} validate=${validate} close=${close} disabled=${unchanged}
+      commands=${body ? [[what, command]] : []}>
       <div class="fields">
         ${!queue && text('name', 'Name', {required: true, autofocus: true, pattern: '.*\\S.*'})}
         ${text('topics', 'Topics', {required: !queue, autofocus: Boolean(queue), hint: 'Separated by commas'})}
@@ -50,6 +52,12 @@ export function QueueForm(/** @type {UI.Dialog & {queue?: API.Queue, saved: (nam
       ${form.push && html`<p class="muted small">Webhooks are sent with the permissions and quota of the user who
         ${' '}last changed the queue.</p>`}
     <//>`;
+}
+
+// trialOf returns the validation of a change. It has no credentials, because the node would compare them with the
+// stored values, which needs another permission. The form shows which headers a new URL discards.
+function trialOf(/** @type {ReturnType<typeof changeOf>} */ {push, ...change}) {
+  return {...change, ...(push === null && {push}), validate_only: true};
 }
 
 // previewOf returns the request without credentials, or undefined while an input is invalid. Submitting says why.
@@ -99,6 +107,9 @@ function DeliveryFields(/** @type {{inputs: Inputs, hiddenTopic?: boolean}} */
       <legend>Delivery</legend>
       <div class="fields">
         ${text('from', 'From', {placeholder: 'earliest', hint: 'In new topics: earliest, latest or a time'})}
+        ${text('stateFrom', 'State from', {placeholder: 'none', hint: 'In new topics: continue where this queue is'})}
+      </div>
+      <div class="fields">
         ${select('ordering', 'Ordering', {none: 'none', key: 'key: one job of a key at a time'})}
         ${text('lock', 'Lock', {placeholder: '30 seconds', hint: 'How long a worker holds a job'})}
       </div>

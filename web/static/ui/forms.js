@@ -10,6 +10,7 @@ import {useAction} from './load.js';
  * @property {string} title
  * @property {string} button The label of the submit button.
  * @property {() => Promise<unknown>} submit Sends the request. If it throws, the dialog shows the error.
+ * @property {() => Promise<string[] | undefined>} [validate] Returns the request's warnings, which must be confirmed.
  * @property {() => void} close
  * @property {UI.Children} children
  * @property {UI.Command[]} [commands] For CurlButton.
@@ -31,25 +32,38 @@ export function useForm(/** @type {Form} */ initial) {
 
 // FormDialog is a modal form with Cancel and submit buttons. It sends one request at a time.
 export function FormDialog(/** @type {DialogProps} */ props) {
-  const {title, button, submit, close, children, commands, danger, disabled, problem, dismiss, wide} = props;
+  const {title, button, submit, close, children, commands, danger, disabled, problem, dismiss, wide, validate} = props;
+  const [warnings, setWarnings] = useState(/** @type {string[] | undefined} */ (undefined));
   const {act, busy, error} = useAction();
   const form = /** @type {UI.Ref<HTMLFormElement>} */ (useRef());
   useLayoutEffect(() => { // a frame later, the form would move under the next click
-    if (error) form.current.querySelector('footer')?.previousElementSibling?.scrollIntoView({block: 'nearest'});
-  }, [error]);
+    if (!error && !warnings) return;
+    form.current.querySelector('footer')?.previousElementSibling?.scrollIntoView({block: 'nearest'});
+  }, [error, warnings]);
   const onSubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    if (!disabled) act(submit);
+    if (disabled) return;
+    act(async () => {
+      const found = warnings ? undefined : await validate?.();
+      if (found?.length) setWarnings(found);
+      else await submit();
+    });
   };
   return html`
     <${Modal} title=${title} close=${close} wide=${wide} persistent=${wide}>
-      <form ref=${form} onSubmit=${onSubmit}>
+      <form ref=${form} onSubmit=${onSubmit} onInput=${() => setWarnings(undefined)}>
         ${children}
+        ${warnings && html`
+          <div class="notice warn" role="alert" data-confirmation>
+            <strong>Nothing has changed yet.</strong>
+            ${warnings.map((warning) => html`<p>${warning}</p>`)}
+          </div>`}
         <${Notice} problem=${error ?? problem} />
         <footer>
           ${commands && html`<${CurlButton} commands=${commands} />`}
           <button type="button" onClick=${close}>${dismiss ?? 'Cancel'}</button>
-          <button class=${danger ? 'danger' : 'main'} disabled=${busy || disabled}>${button}</button>
+          <button class=${danger ? 'danger' : 'main'} disabled=${busy || disabled}>
+            ${warnings ? button + ' anyway' : button}</button>
         </footer>
       </form>
     <//>`;
