@@ -3,10 +3,12 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue"
@@ -111,10 +113,34 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 	for i := range status.Partitions {
 		if p := status.Partitions[i]; slices.Contains(out.Topics, p.Topic) {
 			p.LastFailure = visibleFailure(p.LastFailure, hidden)
+			if p.LastFailure+p.FilterError != "" && !s.mayReadJobs(who, q.Name, p.Topic) {
+				p.LastFailure, p.FilterError = withoutJobData(p.LastFailure), withoutJobData(p.FilterError)
+			}
 			out.addPartition(&p, now)
 		}
 	}
 	return out
+}
+
+func (s *Server) mayReadJobs(who *auth.Identity, queue, topic string) bool {
+	return s.authz.May(who, auth.Read, auth.Resource{Type: auth.Group, Name: queue}) && s.authz.May(who, auth.Read, authz.Topic(topic))
+}
+
+// failureKind matches the start of the failures that a node words itself, up to where they may quote a record.
+// A handler's reason can start in the same way, so the pattern must not match any free text.
+var failureKind = regexp.MustCompile(`^(where fails for offset \d+|where cannot be applied to offset \d+ yet|` +
+	`cannot (read|write the dead letter of) offset \d+|the endpoint responded with \d{3}|the endpoint did not respond|` +
+	`cannot connect to the endpoint|the lock expired|the consumer left|the job exceeded the queue's (timeout|max_age)_ms|` +
+	`(released|rejected) by the worker|retention would delete the record before it is due|` +
+	`nothing is delivered while the rate limit cannot be checked)`)
+
+// withoutJobData reduces a failure to its kind, for a user who may not read the queue's jobs.
+func withoutJobData(failure string) string {
+	kind := failureKind.FindString(failure)
+	if kind == failure {
+		return failure
+	}
+	return cmp.Or(kind, "a job has failed") + "; for details, you need Read on the queue and its topic"
 }
 
 // visibleFailure removes the topic and the cause from the failure of a dead letter if that topic is

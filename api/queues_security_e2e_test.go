@@ -128,6 +128,42 @@ func TestQueueFailureOmitsAHiddenDeadLetterTopic(t *testing.T) {
 	}
 }
 
+func TestJobDataInAQueuesDescriptionNeedsRead(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced())
+	q := queueClient{t: t, n: n, name: "workers"}
+	admin := q.as(n.Administrator())
+	const job = `{"born":"private"}`
+	call(t, n, "POST /v1/topics/jobs/records", []byte(job), admin.headers...).want(http.StatusCreated)
+	admin.send("PUT", `{"topics":["jobs"]}`).want(http.StatusCreated)
+	receipt := admin.send("POST /receive", `{"wait_ms":20000}`).want(http.StatusOK)
+	var received struct{ Records []struct{ Receipt string } }
+	receipt.decode(&received)
+	admin.ack("ok", `{"reject":[{"receipt":%q,"reason":"the lock expired for private"}]}`, received.Records[0].Receipt)
+	admin.name = "filtered"
+	admin.send("PUT", `{"topics":["jobs"],"where":"timestamp(json.born) < timestamp('2000-01-01T00:00:00Z')"}`).want(http.StatusCreated)
+	wait.Until(t, "the filter fails", func() bool { return strings.Contains(string(admin.send("GET", "").body), "filter_error") })
+
+	for user, has := range map[string]struct{ onQueue, onTopic auth.Operation }{
+		"monitor": {auth.Describe, auth.Describe}, "producer": {auth.Read, auth.Write},
+		"consumer": {auth.Describe, auth.Read}, "worker": {auth.Read, auth.Read},
+	} {
+		login := q.as(n.Login(user))
+		grantACL(t, n, user, has.onQueue, auth.Group, "workers")
+		grantACL(t, n, user, has.onQueue, auth.Group, "filtered")
+		grantACL(t, n, user, has.onTopic, auth.Topic, "jobs")
+		for path, failure := range map[string]string{
+			"/workers": `"last_failure":"the lock expired`, "/filtered": `"last_failure":"where fails for offset 0`,
+			"": `"filter_error":"jobs/0: where fails for offset 0`,
+		} {
+			text := string(call(t, n, "GET /v1/queues"+path, nil, login.headers...).want(http.StatusOK).body)
+			if !strings.Contains(text, failure) || strings.Contains(text, "private") != (user == "worker") {
+				t.Errorf("%s sees %s", user, text)
+			}
+		}
+	}
+}
+
 // observedQueues calls its functions around each Receive that waits.
 type observedQueues struct {
 	api.Queues
