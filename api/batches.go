@@ -90,6 +90,9 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
+	if err := p.readMatch(r); err != nil {
+		return err
+	}
 	var events *upload.Events
 	if values {
 		if events, err = p.events(format, csv); err != nil {
@@ -223,7 +226,7 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 	case p.Producer != nil || p.IdempotencyKey != "":
 		return problem.Errorf(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
 	case p.ExpectsKey():
-		return problem.InvalidParameter(write.ExpectKeyParam, "does not apply to record batches; send the records as JSON")
+		return problem.InvalidParameter(p.KeyCondition(), "does not apply to record batches; send the records as JSON")
 	case p.TTL != 0:
 		return problem.InvalidParameter(recordjson.TTLName, "does not apply to record batches; send the records as JSON")
 	case p.Delay.IsSet():

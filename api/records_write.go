@@ -56,6 +56,9 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
+	if err := p.readMatch(r); err != nil {
+		return err
+	}
 	if responded, err := s.routeRecordToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
@@ -76,7 +79,7 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 // appendToKey is appendRecord with a condition on the key's last record.
 func (s *Server) appendToKey(w http.ResponseWriter, r *http.Request, p *writeRequest, topic string) error {
 	if p.key == nil {
-		return problem.InvalidParameter(write.ExpectKeyParam, "requires a key; add key=… to the query")
+		return problem.InvalidParameter(p.KeyCondition(), "requires a key; add key=… to the query")
 	}
 	if responded, err := s.resolveForRecord(w, r, p, topic); responded || err != nil {
 		return err
@@ -91,7 +94,7 @@ func (s *Server) appendToKey(w http.ResponseWriter, r *http.Request, p *writeReq
 	}
 	single := p.single(topic)
 	single.Partition = p.Partition
-	appended, err := s.writer.AppendToKey(r.Context(), &single)
+	appended, err := s.writer.AppendToKey(r.Context(), &single, p.Match)
 	s.setLeader(w, r, topic, single.Partition)
 	if err == nil {
 		p.respond(w, topic, single.Partition, &appended)

@@ -101,7 +101,7 @@ func (p *writeRequest) resolve(ctx context.Context, s *Server, name string) erro
 // rejected write leaves no topic behind.
 func (p *writeRequest) create(r *http.Request, s *Server) error {
 	if err := p.Cond.CheckFirst(); err != nil {
-		return write.ExplainKeyCondition(err, p.Cond.Key)
+		return write.ExplainKeyCondition(err, p.Cond.Key, p.Match)
 	}
 	if err := s.authz.RequireCreate(p.who, p.Topic.Name); err != nil {
 		return err
@@ -342,6 +342,21 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 		return partitionRequired("fence", "fence is a condition on one partition")
 	}
 	return p.Encoding.Check()
+}
+
+// readMatch reads If-Match and If-None-Match of an append, which mean the same as for a PUT of its key.
+func (p *writeRequest) readMatch(r *http.Request) error {
+	match, err := write.ParseIfMatch(r.Header[request.IfMatch])
+	if err != nil {
+		return err
+	}
+	if absent, err := wantsAbsent(r); err != nil || match == nil && !absent {
+		return err
+	}
+	if err := p.SetMatch(match); err != nil || !p.who.Signed() {
+		return err
+	}
+	return problem.InvalidParameter(p.KeyCondition(), "a signed URL allows no condition, because its result would reveal other records; omit it")
 }
 
 func partitionRequired(parameter, reason string) error {

@@ -26,16 +26,20 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	spec := middleware.Spec{
 		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.authz.Guard(rt.access), IsStream: rt.input.isStream,
 	}
-	if method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch {
+	reads := method == http.MethodGet || method == http.MethodHead
+	if !reads {
 		spec.MaxBody = cmp.Or(rt.input.maxBody, s.limits.MaxControlBytes)
 	}
 	h := http.Handler(rt.handler)
-	if method != http.MethodGet && method != http.MethodHead && !rt.input.appends {
+	if !reads && !rt.input.appends {
 		h = trackWrites(h)
 	}
 	h = s.withRetries(rt.input.retry, h)
-	if method != http.MethodGet && method != http.MethodHead && rt.input.retry != harmless && rt.input.retry != reissued {
+	if !reads && rt.input.retry != harmless && rt.input.retry != reissued {
 		h = s.unlessReplaced(h)
+	}
+	if !reads && rt.input.retry != harmless {
+		h = checkSafeguards(method, rt.input, h)
 	}
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)

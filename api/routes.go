@@ -69,8 +69,9 @@ func (s *Server) routes() []route {
 		attempts  = params("result", "limit", "page_token")
 		aclFilter = params("principal", "operation", "type", "name", "pattern", "host", "deny")
 		raw       = input{} // the handler checks its query and body
-		oneRecord = input{maxBody: s.limits.MaxRecordBytes, appends: true, retry: deduplicated}
-		batches   = input{maxBody: s.limits.MaxBatchBytes, appends: true, isStream: isStreamedBatch, retry: deduplicated}
+		onKey     = []string{request.IfMatch, request.IfNoneMatch}
+		oneRecord = input{maxBody: s.limits.MaxRecordBytes, appends: true, retry: deduplicated, conditions: onKey}
+		batches   = input{maxBody: s.limits.MaxBatchBytes, appends: true, isStream: isStreamedBatch, retry: deduplicated, conditions: onKey}
 		restores  = raw.upTo(maxRestoreBytes)
 	)
 	return []route{
@@ -80,8 +81,9 @@ func (s *Server) routes() []route {
 		{"POST /v1/topics", g.CreateTopic, anyUser.And("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]().retried(creates)},
 		{"GET " + topic, g.DescribeTopic, authz.OnTopic(auth.Describe), noInput},
 		{
-			"PUT " + topic, g.EnsureTopic, // without Describe, the response would reveal whether the topic exists
-			authz.OnTopic(auth.Describe).And("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings]().retried(creates),
+			"PUT " + topic, passCreateOnly("topic", g.EnsureTopic), // without Describe, the response would reveal whether the topic exists
+			authz.OnTopic(auth.Describe).And("Create on the topic or the cluster if the topic does not exist"),
+			optionalBody[gen.TopicSettings]().honoring(request.IfNoneMatch).retried(creates),
 		},
 		{"PATCH " + topic, g.AlterTopic, authz.OnTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]().retried(replayed)},
 		{"DELETE " + topic, g.DeleteTopic, authz.OnTopic(auth.Delete), noInput.retried(replayed)},
@@ -120,7 +122,7 @@ func (s *Server) routes() []route {
 		{"GET " + key, handle(s.getKey), authz.OnTopic(auth.Read), raw},
 		{"HEAD " + key, handle(s.getKey), authz.OnTopic(auth.Read), raw},
 		{"PUT " + key, handle(s.putKey), produces, oneRecord},
-		{"DELETE " + key, handle(s.deleteKey), authz.OnTopic(auth.Write), input{appends: true}.retried(deduplicated)},
+		{"DELETE " + key, handle(s.deleteKey), authz.OnTopic(auth.Write), input{appends: true}.honoring(request.IfMatch).retried(deduplicated)},
 
 		{"GET /v1/groups", g.ListGroups, filtered, params("prefix", "limit", "page_token", "lag")},
 		{"GET " + group, g.DescribeGroup, describeGroup, noInput},
@@ -133,7 +135,10 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/queues", s.withQueues(s.listQueues), filtered, params("prefix", "limit", "page_token")},
 		{"GET " + queue, s.withQueues(s.describeQueue), describeGroup, params("strict")},
-		{"PUT " + queue, s.withQueues(s.putQueue), configures, jsonBody[queueSettingsJSON]().withSecrets().retried(replayedAsQueue)},
+		{
+			"PUT " + queue, s.withQueues(s.putQueue), configures,
+			jsonBody[queueSettingsJSON]().withSecrets().honoring(request.IfNoneMatch).retried(replayedAsQueue),
+		},
 		{"PATCH " + queue, s.withQueues(s.alterQueue), configures, mergePatch[queueSettingsJSON]().withSecrets().retried(replayedAsQueue)},
 		{"DELETE " + queue, s.withQueues(s.deleteQueue), authz.OnGroup(auth.Delete), noInput.retried(replayed)},
 		{
@@ -157,7 +162,7 @@ func (s *Server) routes() []route {
 			anyUser.And("lists only the schedules whose topics the user may describe"), params("prefix", "topic", "limit", "page_token"),
 		},
 		{"GET " + schedule, s.withSchedules(s.describeSchedule), anyUser.And("Describe on the schedule's topic"), noInput},
-		{"PUT " + schedule, s.withSchedules(s.putSchedule), reschedules, jsonBody[scheduleSettingsJSON]().retried(replayed)},
+		{"PUT " + schedule, s.withSchedules(s.putSchedule), reschedules, jsonBody[scheduleSettingsJSON]().honoring(request.IfNoneMatch).retried(replayed)},
 		{"PATCH " + schedule, s.withSchedules(s.alterSchedule), reschedules, mergePatch[scheduleSettingsJSON]().retried(replayed)},
 		{"DELETE " + schedule, s.withSchedules(s.deleteSchedule), schedules, noInput.retried(replayed)},
 		{"POST " + schedule + "/run", s.withSchedules(s.runSchedule), schedules, noFields.retried(deduplicated)},
@@ -165,7 +170,7 @@ func (s *Server) routes() []route {
 		{"DELETE /v1/cluster/fence", handle(s.unfenceCluster), admin, noInput.retried(replayed)},
 		{"GET /v1/mirrors", handle(s.listMirrors), authz.OnCluster(auth.Describe), params("prefix")},
 		{"GET " + mirror, s.withMirrors(s.describeMirror), authz.OnCluster(auth.Describe), noInput},
-		{"PUT " + mirror, s.withMirrors(s.putMirror), admin, jsonBody[server.MirrorSettings]().withSecrets().retried(replayed)},
+		{"PUT " + mirror, s.withMirrors(s.putMirror), admin, jsonBody[server.MirrorSettings]().withSecrets().honoring(request.IfNoneMatch).retried(replayed)},
 		{"DELETE " + mirror, s.withMirrors(s.deleteMirror), admin, noInput.retried(replayed)},
 		{"POST " + mirror + "/pause", s.withMirrors(s.pauseMirror), admin, optionalBody[mirrorTopicsJSON]().retried(replayed)},
 		{"POST " + mirror + "/resume", s.withMirrors(s.resumeMirror), admin, optionalBody[mirrorResumeJSON]().retried(replayed)},
@@ -232,12 +237,15 @@ func (s *Server) routes() []route {
 		{"POST /v1/login", g.LogIn, ownAccount, noInput.retried(reissued)},
 		{"DELETE /v1/login", g.LogOutEverywhere, ownAccount, noInput.retried(replayed)},
 		{"GET /v1/login/oidc", g.DescribeOIDCLogin, authz.Access{Public: true, Strict: true}, raw},
-		{"POST /v1/login/oidc", g.ExchangeOIDCCode, authz.Access{Public: true, Strict: true}, raw.retried(reissued)},
+		{"POST /v1/login/oidc", g.ExchangeOIDCCode, authz.Access{Public: true, Strict: true}, input{lenient: true}.retried(reissued)},
 		{"DELETE /v1/logins/{user}", handle(s.deleteLogins), admin.Strictly(), noInput.retried(replayed)},
 
 		{"GET /v1/users", g.ListUsers, authz.OnCluster(auth.Describe).Strictly(), noInput},
 		{"GET " + user, g.DescribeUser, authz.OnCluster(auth.Describe).Strictly(), noInput},
-		{"PUT " + user, g.CreateUser, admin.Strictly(), optionalBody[gen.UserSpec]().retried(setsPassword)},
+		{
+			"PUT " + user, passCreateOnly("user", g.CreateUser), // it never replaces a user
+			admin.Strictly(), optionalBody[gen.UserSpec]().honoring(request.IfNoneMatch).retried(setsPassword),
+		},
 		{"PATCH " + user, g.AlterUser, admin.Strictly(), jsonBody[gen.UserPatch]().retried(replayed)},
 		{"DELETE " + user, g.DeleteUser, admin.Strictly(), noInput.retried(replayed)},
 		{"PUT " + user + "/password", g.SetPassword, ownAccount, optionalBody[gen.PasswordChange]().retried(setsPassword)},

@@ -21,12 +21,15 @@ import (
 
 // input says what a route accepts. The zero value leaves all checks to the handler.
 type input struct {
-	maxBody  int64                    // of POST, PUT and PATCH; 0: Limits.MaxControlBytes
+	maxBody  int64                    // of a change; 0: Limits.MaxControlBytes
 	isStream func(*http.Request) bool // reports whether the body has no size limit
 	// appends means that the route appends records. Its writes are not tracked, because each
 	// append has an outcome of its own, which is unknown once it is staged or forwarded.
 	appends bool
 	retry   retry
+	// conditions are the conditional headers that the handler of a change honors. Any other is rejected.
+	conditions []string
+	lenient    bool // the handler ignores unknown fields
 
 	checked   bool       // checkInput runs before the handler, with the fields below
 	query     []string   // the query parameters
@@ -74,6 +77,30 @@ func (in input) withSecrets() input {
 func (in input) withoutTimeout() input {
 	in.untimed = true
 	return in
+}
+
+func (in input) honoring(conditions ...string) input {
+	in.conditions = conditions
+	return in
+}
+
+// checkSafeguards rejects the conditions and dry runs that the handler of a change would ignore. A query
+// or body that is parsed strictly needs no search, because every unknown name in it is rejected.
+func checkSafeguards(method string, in input, next http.Handler) http.Handler {
+	ignoresInput := in.lenient || method == http.MethodDelete || in.checked && in.body == nil
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		err := request.RejectConditions(r.Header, in.conditions)
+		if err == nil && ignoresInput && !in.checked {
+			err = request.RejectSafeguardsInQuery(r.URL.RawQuery)
+		}
+		if err == nil && ignoresInput && in.body == nil {
+			err = request.RejectSafeguardsInBody(w, r)
+		}
+		if err == nil {
+			next.ServeHTTP(w, r)
+		}
+		return err
+	})
 }
 
 // checkInput rejects what the generated code would accept: unknown query parameters, a wrong
@@ -144,6 +171,19 @@ func onlyIfAbsent(r *http.Request, resource string) (bool, error) {
 		return false, problem.InvalidParameter("If-None-Match", "supports only *, which requires that the %s does not exist", resource)
 	}
 	return len(lines) > 0, nil
+}
+
+type createOnlyKey struct{}
+
+// passCreateOnly passes the result of onlyIfAbsent to a generated handler, which gets no headers.
+func passCreateOnly(resource string, h http.HandlerFunc) http.HandlerFunc {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		only, err := onlyIfAbsent(r, resource)
+		if err == nil {
+			h(w, r.WithContext(context.WithValue(r.Context(), createOnlyKey{}, only)))
+		}
+		return err
+	})
 }
 
 // writeBodyProblem reports a body that the generated code cannot decode, on a route without jsonBody.

@@ -118,6 +118,9 @@ func (s *Server) EnsureTopic(
 			Body: topicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
 		}, nil
 	}
+	if ctx.Value(createOnlyKey{}) == true {
+		return nil, server.ErrTopicExists
+	}
 	if err := s.checkSameTopic(ctx, t, spec); err != nil {
 		return nil, err
 	}

@@ -100,9 +100,7 @@ func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if len(v) > 0 {
 		resp.accept = negotiate(v[0])
 	}
-	if rt.spec.Method != http.MethodPost { // no POST has conditions on tags
-		resp.conditions(r, v)
-	}
+	resp.conditions(r, v)
 	if resp.rechecked.check != nil && r.ContentLength != 0 && !rt.streams(r) {
 		rt.serveRechecked(resp, w, r)
 		return

@@ -84,11 +84,10 @@ func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 	}
 }
 
-// The registry ignores the field, so the request is a change.
-func TestRetryInTheRegistryIgnoresValidateOnly(t *testing.T) {
+func TestRetryInTheRegistryDoesNotUndoANewerChange(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
-	const set, first = "PUT /registry/config", `{"compatibility":"FULL","validate_only":true}`
+	const set, first = "PUT /registry/config", `{"compatibility":"FULL","validate_only":false}`
 	call(t, n, set, first, jsonType, "Idempotency-Key: k").want(t, http.StatusOK)
 	call(t, n, set, `{"compatibility":"NONE"}`, jsonType).want(t, http.StatusOK)
 	call(t, n, set, first, jsonType, "Idempotency-Key: k").want(t, http.StatusOK)

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/replay"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/schema"
 )
@@ -71,16 +73,34 @@ func NewRouter(d Deps, chain *middleware.Chain) *Router {
 		switch {
 		case d.Replayer == nil:
 		case creates:
-			h = d.Replayer.Lenient().WrapCreate(h)
+			h = d.Replayer.WrapCreate(h)
 		case changes:
-			h = d.Replayer.Lenient().Wrap(h, nil)
+			h = d.Replayer.Wrap(h, nil)
 		}
 		if changes && d.GuardChange != nil {
 			h = d.GuardChange(h)
 		}
+		if changes {
+			h, spec.MaxBody = checkSafeguards(h), cmp.Or(rt.maxBody, maxSettingsBody)
+		}
 		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, h)})
 	}
 	return router
+}
+
+// checkSafeguards rejects a change with a condition or a dry run, because Confluent's API has neither.
+func checkSafeguards(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		err := cmp.Or(request.RejectConditions(r.Header, nil), request.RejectSafeguardsInQuery(r.URL.RawQuery), request.RejectSafeguardsInBody(w, r))
+		if err == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		if e, ok := errors.AsType[*problem.Error](err); ok && r.Method == http.MethodPost && e.Members.Field+e.Members.Parameter != "" {
+			e.Detail += ". To check a schema, send it to POST /compatibility/subjects/SUBJECT/versions."
+		}
+		WriteError(w, r, err)
+	})
 }
 
 // ServeHTTP implements http.Handler.

@@ -1,7 +1,8 @@
 // Package registry serves Confluent's Schema Registry REST API under /registry, on top of package schema.
 //
 // It shares the middleware chain with /v1, but follows Confluent's conventions: it has
-// its own errors and media type, and ignores unknown fields and query parameters. Start at routes.go.
+// its own errors and media type, and ignores unknown fields and query parameters, except for conditions and
+// dry runs of a change. Start at routes.go.
 package registry
 
 import (

@@ -32,14 +32,6 @@ type Replayer struct {
 	Timeout time.Duration // of a request
 	Now     func() time.Time
 	Fail    func(http.ResponseWriter, *http.Request, error)
-	lenient bool
-}
-
-// Lenient returns a Replayer for routes that ignore unknown fields, where validate_only does not prevent a change.
-func (p *Replayer) Lenient() *Replayer {
-	lenient := *p
-	lenient.lenient = true
-	return &lenient
 }
 
 // Key combines a request's Idempotency-Key with what it applies to, so that a client can use one
@@ -105,7 +97,7 @@ func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, rt route) error
 	if err != nil {
 		return err
 	}
-	if !p.lenient && validatesOnly(body) { // it changes nothing, so it must neither use up the key nor get a stored result
+	if validatesOnly(body) { // it changes nothing, so it must neither use up the key nor get a stored result
 		rt.next.ServeHTTP(w, r)
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -23,18 +24,85 @@ const ExpectKeyParam = "expect_key_offset"
 // A conditional append waits this long for its node and the leaders to agree on the topic's partitions.
 const layoutTries, layoutPause = 40, 25 * time.Millisecond
 
-// ExpectsKey reports whether the request has ExpectKeyParam.
+// ExpectsKey reports whether the request has ExpectKeyParam, or a header that SetMatch has accepted.
 func (r *Request) ExpectsKey() bool { return r.Cond.Key.Check != partition.KeyAny }
 
-// AppendToKey writes a record with a partition.KeyCondition. If s.Partition is AnyPartition, it chooses one.
-func (w *Writer) AppendToKey(ctx context.Context, s *Single) (a partition.Appended, err error) {
-	if w.Broker.keys == nil {
-		return a, server.ErrKeysNotUpgraded
+// SetMatch makes an append depend on If-Match, or on If-None-Match: * if match is nil.
+func (r *Request) SetMatch(match *IfMatch) error {
+	first := partition.KeyCondition{Check: partition.KeyLastAt, Offset: server.MaxOffset} // see appendIfMatch
+	if r.Match = match; match == nil {
+		r.Match, first.Offset = &IfMatch{absent: true}, partition.NoOffset
 	}
+	if r.ExpectsKey() {
+		return problem.InvalidParameter(r.KeyCondition(), "conflicts with %s; send only one of them", ExpectKeyParam)
+	}
+	r.Cond.Key = first
+	return nil
+}
+
+// KeyCondition returns the parameter or header that has the request's condition on a key.
+func (r *Request) KeyCondition() string { return r.Match.name() }
+
+func (m *IfMatch) name() string {
+	switch {
+	case m == nil:
+		return ExpectKeyParam
+	case m.absent:
+		return request.IfNoneMatch
+	}
+	return request.IfMatch
+}
+
+// AppendToKey writes a record with a partition.KeyCondition, which stands for match unless that is nil.
+// If s.Partition is AnyPartition, it chooses one.
+func (w *Writer) AppendToKey(ctx context.Context, s *Single, match *IfMatch) (a partition.Appended, err error) {
+	switch {
+	case w.Broker.keys == nil:
+		return a, server.ErrKeysNotUpgraded
+	case match != nil:
+		return w.appendIfMatch(ctx, s, match)
+	}
+	a, err = w.appendAtOffset(ctx, s)
+	return a, ExplainKeyCondition(err, s.Cond.Key, nil)
+}
+
+// appendIfMatch learns the key's last record from a rejection. If that record matches, it appends on the condition
+// that it is still the last. So the first attempt succeeds only for a new key under If-None-Match, or as a duplicate.
+func (w *Writer) appendIfMatch(ctx context.Context, s *Single, match *IfMatch) (a partition.Appended, err error) {
+	named := s.Partition
+	for range 2 * keyTries {
+		s.Partition = named
+		a, err = w.appendAtOffset(ctx, s)
+		last, failed := failedKeyCondition(err)
+		if !failed {
+			return a, err
+		}
+		s.Cost = 0 // it is charged once
+		value := last
+		if last != partition.NoOffset { // as for PutKey, a tombstone in a compacted topic is no value
+			switch at, live, err := w.Broker.KeyOffset(ctx, s.Topic, s.Partition, s.Key); {
+			case errors.Is(err, server.ErrNotCompacted):
+			case err != nil && !errors.Is(err, server.ErrUnknownKey):
+				return a, err
+			case err != nil || at != last: // the key has changed since the rejection
+				continue
+			case !live:
+				value = partition.NoOffset
+			}
+		}
+		if !match.matches(value) {
+			return a, ExplainKeyCondition(&partition.KeyPreconditionError{Current: value}, s.Cond.Key, match)
+		}
+		s.Cond.Key.Offset = last
+	}
+	return a, keyConflict()
+}
+
+func (w *Writer) appendAtOffset(ctx context.Context, s *Single) (a partition.Appended, err error) {
 	for try, named := 1, s.Partition; ; try++ {
 		a, err = w.appendWhereKeyIs(ctx, s, named)
 		if !errors.Is(err, partition.ErrLayoutChanged) || errors.Is(err, partition.ErrOutcomeUnknown) || try == layoutTries {
-			return a, ExplainKeyCondition(err, s.Cond.Key)
+			return a, err
 		}
 		pause(ctx, layoutPause)
 	}
@@ -125,14 +193,19 @@ func failedKeyCondition(err error) (last int64, ok bool) {
 	return failed.Current, true
 }
 
-// ExplainKeyCondition describes the failure of c. It returns other errors unchanged.
-func ExplainKeyCondition(err error, c partition.KeyCondition) error {
+// ExplainKeyCondition describes the failure of c, or of match unless that is nil. It returns other errors unchanged.
+func ExplainKeyCondition(err error, c partition.KeyCondition, match *IfMatch) error {
 	last, ok := failedKeyCondition(err)
 	if !ok {
 		return err
 	}
 	detail := fmt.Sprintf("%s is %d, but the key's last record has offset %d", ExpectKeyParam, c.Offset, last)
-	if last == partition.NoOffset {
+	switch {
+	case match != nil && last == partition.NoOffset:
+		detail = match.name() + " does not hold, because the key has no value"
+	case match != nil:
+		detail = fmt.Sprintf("%s does not hold, because the key was last written at offset %d", match.name(), last)
+	case last == partition.NoOffset:
 		detail = fmt.Sprintf("%s is %d, but the key has no record; use -1 for a new key", ExpectKeyParam, c.Offset)
 	}
 	return &problem.Error{Code: problem.CodeKeyPrecondition, Detail: detail, Cause: err, Members: problem.Members{CurrentOffset: &last}}
@@ -163,7 +236,7 @@ func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
 	number := max(rec.Partition, r.Partition)
 	switch first := len(b.records) == 0; {
 	case rec.Key == nil:
-		return problem.InvalidField("key", "is required with %s", ExpectKeyParam)
+		return problem.InvalidField("key", "is required with %s", r.KeyCondition())
 	case first:
 		*s = Single{Topic: r.Topic.Name, Partition: number, Account: r.Account, RecordAppend: partition.RecordAppend{
 			Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec),
@@ -171,9 +244,9 @@ func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
 		}}
 		b.size = s.Size()
 	case !bytes.Equal(rec.Key, s.Key):
-		return problem.InvalidField("key", "differs from that of the first record; with %s, all records must have the same key", ExpectKeyParam)
+		return problem.InvalidField("key", "differs from that of the first record; with %s, all records must have the same key", r.KeyCondition())
 	case number != s.Partition:
-		return problem.InvalidField("partition", "differs from that of the first record; with %s, all records go to one partition", ExpectKeyParam)
+		return problem.InvalidField("partition", "differs from that of the first record; with %s, all records go to one partition", r.KeyCondition())
 	default:
 		s.Next = append(s.Next, partition.NextRecord{Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec)})
 		b.size += sizeOf(rec)
@@ -206,7 +279,7 @@ func (b *KeyBatch) AddAll(records []recordjson.Record) error {
 func (r *Request) KeyBatchTooLarge() error {
 	return problem.Errorf(problem.CodeRecordTooLarge,
 		"with %s, the records are stored as one batch, which is limited to %d bytes (max.message.bytes) and %d records",
-		ExpectKeyParam, r.Limits.MaxMessageBytes, r.Limits.MaxBatchRecords)
+		r.KeyCondition(), r.Limits.MaxMessageBytes, r.Limits.MaxBatchRecords)
 }
 
 // AppendKeyBatch writes a batch that is not empty, and returns the final results. They have the same error.
@@ -218,7 +291,7 @@ func (w *Writer) AppendKeyBatch(ctx context.Context, b *KeyBatch) []Result {
 			n.Timestamp = now
 		}
 	}
-	a, err := w.AppendToKey(ctx, &b.single)
+	a, err := w.AppendToKey(ctx, &b.single, b.req.Match)
 	op := &appendOp{partition: b.single.Partition, appended: a, err: err, complete: true}
 	if ownTime {
 		a.Timestamp = now

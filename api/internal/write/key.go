@@ -81,12 +81,16 @@ func (w *Writer) DeleteKey(ctx context.Context, s *Single, match *IfMatch) (a pa
 
 // IfMatch is the condition of an If-Match header. A key's ETag is the offset of its value.
 type IfMatch struct {
+	absent  bool // of an append: the condition is If-None-Match: * instead
 	any     bool // "*": the key has a value
 	offsets []int64
 }
 
 // matches evaluates the condition for the offset of the key's value, or NoOffset.
 func (m *IfMatch) matches(offset int64) bool {
+	if m.absent {
+		return offset == partition.NoOffset
+	}
 	return offset != partition.NoOffset && (m.any || slices.Contains(m.offsets, offset))
 }
 

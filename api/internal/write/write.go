@@ -102,6 +102,7 @@ type Request struct {
 	Partition int32 // or server.AnyPartition
 	Acks      partition.Acks
 	Cond      partition.Conditions
+	Match     *IfMatch // see SetMatch
 	Producer  *partition.ProducerSeq
 	Delay     recordjson.Delay // of the records that have none
 	TTL       recordjson.TTL
