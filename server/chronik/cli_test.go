@@ -141,7 +141,7 @@ func TestConfigCommands(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	for shell, wants := range map[string][]string{
 		"bash": {"complete -o default -F _chronik chronik", "create list describe alter delete", "--follow", "all leader none"},
-		"zsh":  {"bashcompinit", "_chronik"},
+		"zsh":  {"#compdef chronik\n", "compdef _chronik chronik"},
 		"fish": {"complete -c chronik", "-l follow -s f", "'text json'"},
 	} {
 		got := chronik(t, "", "completion", shell)

@@ -36,12 +36,11 @@ func (c CompletionCmd) Run(streams Streams, parser *kong.Kong) error {
 	case "fish":
 		return writeFish(streams.Out, nodes)
 	case "zsh":
-		// zsh reads bash's completion functions once told to.
-		if _, err := io.WriteString(streams.Out, "autoload -U +X bashcompinit && bashcompinit\n"); err != nil {
-			return err
-		}
+		_, err := io.WriteString(streams.Out, "#compdef chronik\n"+shellGrammar(nodes)+zshCompletion)
+		return err
 	}
-	return writeBash(streams.Out, nodes)
+	_, err := io.WriteString(streams.Out, shellGrammar(nodes)+bashCompletion)
+	return err
 }
 
 // NamesCmd prints the names that completion offers, one on each line.
@@ -168,41 +167,74 @@ func (n completionNode) enums() []*kong.Flag {
 	return slices.DeleteFunc(slices.Clone(n.flags), func(f *kong.Flag) bool { return f.Enum == "" })
 }
 
-func writeBash(w io.Writer, nodes []completionNode) error {
+// shellGrammar returns a function for bash and zsh. Its arguments are the words before the cursor, and $cur is
+// the word at it. It sets the caller's $choices, $names and $server. In zsh, $path and $words are reserved.
+func shellGrammar(nodes []completionNode) string {
 	var b strings.Builder
-	b.WriteString("_chronik() {\n  local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]} path= words= names= server= last= w n\n")
-	b.WriteString("  for w in \"${COMP_WORDS[@]:1:COMP_CWORD-1}\"; do\n    [ \"$w\" = = ] && continue\n" +
-		"    [ \"$last\" = --server ] && server=$w\n    last=$w\n    case \"$path $w\" in\n")
+	b.WriteString("_chronik_grammar() {\n  local at= prev= w\n  for w in \"$@\"; do\n    [ \"$w\" = = ] && continue\n" +
+		"    case \"$prev $w\" in '--server '*) server=$w ;; *' --server='*) server=${w#*=} ;; esac\n    prev=$w\n    case \"$at $w\" in\n")
 	for _, n := range nodes[1:] {
-		fmt.Fprintf(&b, "      %q) path=%q ;;\n", " "+n.path, " "+n.path)
+		fmt.Fprintf(&b, "      %[1]q) at=%[1]q ;;\n", pathKey(n.path))
 	}
-	b.WriteString("    esac\n  done\n  case \"$path:$prev\" in\n")
+	b.WriteString("    esac\n  done\n  case \"$at:$prev\" in\n")
 	for _, n := range nodes {
 		for _, f := range n.enums() {
-			fmt.Fprintf(&b, "    %q) words=%q ;;\n", pathKey(n.path)+":--"+f.Name, strings.Join(f.EnumSlice(), " "))
+			fmt.Fprintf(&b, "    %q) choices=%q ;;\n", pathKey(n.path)+":--"+f.Name, strings.Join(f.EnumSlice(), " "))
 		}
 		for _, f := range n.named() {
 			fmt.Fprintf(&b, "    %q) names=%s ;;\n", pathKey(n.path)+":--"+f.Name, f.Name)
 		}
 	}
-	b.WriteString("    *) case \"$path\" in\n")
+	b.WriteString("    *) case \"$at\" in\n")
 	for _, n := range nodes {
 		if n.takesFile() {
-			fmt.Fprintf(&b, "      %q) case \"$cur\" in -*) words=%q ;; esac; [ \"$prev\" = \"${path##* }\" ] && names=%q ;;\n",
+			fmt.Fprintf(&b, "      %q) case \"$cur\" in -*) choices=%q ;; esac; [ \"$prev\" = \"${at##* }\" ] && names=%q ;;\n",
 				pathKey(n.path), strings.Join(n.words(), " "), strings.Join(n.names(), " "))
 			continue
 		}
-		fmt.Fprintf(&b, "      %q) words=%q names=%q ;;\n", pathKey(n.path), strings.Join(n.words(), " "), strings.Join(n.names(), " "))
+		fmt.Fprintf(&b, "      %q) choices=%q names=%q ;;\n", pathKey(n.path), strings.Join(n.words(), " "), strings.Join(n.names(), " "))
 	}
-	// compgen would run what stands in $( ) within a name.
-	b.WriteString("    esac ;;\n  esac\n  COMPREPLY=($(compgen -W \"$words\" -- \"$cur\"))\n" +
-		"  case \"$cur\" in -*) return ;; esac\n  for w in $names; do\n" +
-		"    while IFS= read -r n; do COMPREPLY+=(\"$(printf %q \"$n\")\"); done \\\n" +
-		"      < <(\"${COMP_WORDS[0]}\" __names ${server:+--server \"$server\"} -- \"$w\" \"$cur\" 2>/dev/null)\n  done\n}\n")
-	b.WriteString("complete -o default -F _chronik chronik\n")
-	_, err := io.WriteString(w, b.String())
-	return err
+	b.WriteString("    esac ;;\n  esac\n  case \"$cur\" in -*) names= ;; esac\n}\n")
+	return b.String()
 }
+
+// Names do not pass through compgen, which would run a $( ) in them.
+const bashCompletion = `_chronik() {
+  local cur=${COMP_WORDS[COMP_CWORD]} choices= names= server= before=() w n=
+  [ "$cur" = = ] && cur=
+  for w in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do # bash splits host:port into three words
+    if [ "$w" = : ] || [ "$n" = : ]; then before[${#before[@]}-1]+=$w; else before+=("$w"); fi
+    n=$w
+  done
+  _chronik_grammar "${before[@]}"
+  COMPREPLY=($(compgen -W "$choices" -- "$cur"))
+  for w in $names; do
+    while IFS= read -r n; do COMPREPLY+=("$(printf %q "$n")"); done \
+      < <("${COMP_WORDS[0]}" __names ${server:+--server "$server"} -- "$w" "$cur" 2>/dev/null)
+  done
+}
+complete -o default -F _chronik chronik
+`
+
+// The script can be sourced, also before compinit, or installed as _chronik in $fpath.
+const zshCompletion = `_chronik() {
+  local -a before=("${(@Q)words[2,CURRENT-1]}") found
+  compset -P 1 '--*=' && before+=("${IPREFIX%=}")
+  local cur=${(Q)PREFIX} choices= names= server= w
+  _chronik_grammar "${before[@]}"
+  found=(${=choices})
+  for w in ${=names}; do
+    found+=(${(f)"$(${(Q)~words[1]} __names ${server:+--server=$server} -- "$w" "$cur" 2>/dev/null)"})
+  done
+  compadd -a found || _files
+}
+if [ "${funcstack[1]}" = _chronik ]; then
+  _chronik "$@"
+else
+  (( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i; }
+  compdef _chronik chronik
+fi
+`
 
 // pathKey is the path as the script's variable holds it: a space before each
 // word.
@@ -215,12 +247,13 @@ func pathKey(path string) string {
 
 func writeFish(w io.Writer, nodes []completionNode) error {
 	var b strings.Builder
-	b.WriteString("function __chronik_at\n  set -l path\n  for w in (commandline -opc)[2..-1]\n" +
-		"    string match -q -- '-*' $w; or set path $path $w\n  end\n" +
-		"  set -l n (count $argv)\n  test $n -eq 0; and test (count $path) -eq 0; and return 0\n" +
-		"  test $n -gt 0; and test \"$path[1..$n]\" = \"$argv\"\nend\n")
+	b.WriteString("set -g __chronik_commands")
+	for _, n := range nodes[1:] {
+		b.WriteString(" " + quote(pathKey(n.path)))
+	}
+	b.WriteString(fishFunctions)
 	for _, n := range nodes {
-		at := "__chronik_at " + n.path
+		at := "__chronik_at " + quote(pathKey(n.path))
 		for _, c := range n.commands {
 			fmt.Fprintf(&b, "complete -c chronik -f -n %s -a %s -d %s\n", quote(at), c.Name, quote(c.Help))
 		}
@@ -249,9 +282,22 @@ func writeFish(w io.Writer, nodes []completionNode) error {
 	return err
 }
 
-func fishNames(of string) string {
-	return "(chronik __names -- " + of + " (commandline -ct) 2>/dev/null)"
-}
+const fishFunctions = `
+function __chronik_at
+  set -l at ''
+  for w in (commandline -opc)[2..-1]
+    contains -- "$at $w" $__chronik_commands; and set at "$at $w"
+  end
+  test "$at" = "$argv[1]"
+end
+function __chronik_names
+  set -l words (commandline -opc)
+  set -l server (string match -r -- ' --server[ =](\S+)' "$words")[2]
+  chronik __names --server=$server -- $argv[1] (commandline -ct | string replace -r -- '^--[^=]*=' '') 2>/dev/null
+end
+`
+
+func fishNames(of string) string { return "(__chronik_names " + of + ")" }
 
 // quote makes s one word of a shell.
 func quote(s string) string {
