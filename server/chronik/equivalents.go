@@ -50,6 +50,24 @@ const (
 	numberOffset = "A number after --to is an offset, never a Unix time. Write a time as in --to 2026-01-31T12:00:00Z."
 )
 
+// verbEquivalent translates a verb of tools such as kubectl. named means that a resource's name follows.
+func verbEquivalent(verb string, named bool) string {
+	switch verb {
+	case "get", "show", "ls":
+		if named && verb != "ls" {
+			return "describe"
+		}
+		return "list"
+	case "add", "new":
+		return "create"
+	case "edit", "update":
+		return "alter"
+	case "remove", "rm":
+		return "delete"
+	}
+	return verb
+}
+
 // commandEquivalents apply in order, each to the result of those before it.
 func commandEquivalents() []commandEquivalent {
 	return []commandEquivalent{
@@ -57,10 +75,10 @@ func commandEquivalents() []commandEquivalent {
 		{"redpanda start", "serve", ""},
 		{"stop", noEquivalent, "Stop a node with Ctrl-C or SIGTERM."},
 		{"status|info|brokers|nodes", "cluster status", ""},
-		{"topics|kafka-topics|kafka-topics.sh", "topic", ""},
-		{"groups|consumer-groups|kafka-consumer-groups.sh", "group", ""},
-		{"configs|kafka-configs|kafka-configs.sh", "config", ""},
-		{"acls|kafka-acls|kafka-acls.sh", "acl", ""},
+		{"kafka-topics|kafka-topics.sh", "topic", ""},
+		{"consumer-groups|kafka-consumer-groups.sh", "group", ""},
+		{"kafka-configs|kafka-configs.sh", "config", ""},
+		{"kafka-acls|kafka-acls.sh", "acl", ""},
 		{"producer|console-producer|kafka-console-producer.sh", "produce", ""},
 		{"consumer|console-consumer|kafka-console-consumer.sh", "consume",
 			"consume starts at the earliest record unless you add --from, and stops at the end unless you add --follow."},
@@ -95,14 +113,14 @@ func commandEquivalents() []commandEquivalent {
 		{"group seek", "group reset", resetsNow},
 
 		{"registry schema|subject", "schema", ""},
-		{"schemas|subjects|registry", "schema", ""},
+		{"subjects|registry", "schema", ""},
 		{"schema create", "schema register", ""},
 		{"schema check-compatibility", "schema check", ""},
 		{"schema describe", "schema get", ""},
 
 		{"queue pause", "queue alter --pause", ""},
 		{"queue resume", "queue alter --resume", ""},
-		{"schedules|cron", "schedule", ""},
+		{"cron", "schedule", ""},
 
 		{"cluster info|metadata|health|describe", "cluster status", ""},
 
@@ -228,6 +246,7 @@ func flagEquivalents() []flagEquivalent {
 		{"", "--subject", anyValue, "<subject> $0", ""},
 		{"consume", "--use-schema-registry", "", "--decode", ""},
 
+		{"apply", surplus, anyValue, "--file $0", ""},
 		{"serve", surplus, `.*\.ya?ml`, "--config $0", ""},
 		{"serve", surplus, `.*\.properties`, noEquivalent,
 			`Chronik does not read Kafka properties. "chronik config print" prints a file for --config.`},

@@ -31,7 +31,7 @@ type translation struct {
 // and the command that it was meant for. There are none if the tables have no match.
 func remedy(root *kong.Node, args []string, parsers parserSource) (lines []string, command *kong.Node) {
 	t := translation{command: root, named: map[string][]string{}}
-	t.arguments(t.findCommand(t.renameCommand(commandFirst(args))))
+	t.arguments(t.findCommand(t.renameCommand(t.nounFirst(commandFirst(args)))))
 	if len(t.notes)+len(t.changes) == 0 {
 		return nil, nil
 	}
@@ -66,6 +66,48 @@ func splitFlag(word string) (name, value string, attached bool) {
 		return "", "", false
 	}
 	return word[:2], word[2:], len(word) > 2
+}
+
+// nounFirst rewrites "topics list" and "list topics" as "topic list".
+func (t *translation) nounFirst(args []string) []string {
+	noun := func(i int) *kong.Node {
+		if i >= len(args) {
+			return nil
+		}
+		return cmp.Or(subcommand(t.command, args[i]), subcommand(t.command, strings.TrimSuffix(args[i], "s")))
+	}
+	if n := noun(0); n != nil {
+		t.record(args[0], n.Name, "")
+		return append([]string{n.Name}, args[1:]...)
+	}
+	n := noun(1)
+	if n == nil || n.Leaf() || strings.HasPrefix(args[0], "-") {
+		return args
+	}
+	verb, rest := args[0], args[2:]
+	if subcommand(n, verb) == nil {
+		named := len(rest) > 0 && !strings.HasPrefix(rest[0], "-")
+		verb = verbEquivalent(verb, named)
+	}
+	swapped := append([]string{n.Name, verb}, rest...)
+	if subcommand(n, verb) == nil && !slices.ContainsFunc(commandEquivalents(), func(e commandEquivalent) bool {
+		_, _, ok := e.match(swapped[:2])
+		return ok
+	}) {
+		t.record("", noEquivalent, "The resource comes first, as in \"chronik "+n.Name+" "+n.Children[0].Name+"\".")
+		return swapped
+	}
+	t.record(args[0]+" "+args[1], n.Name+" "+verb, "")
+	return swapped
+}
+
+func subcommand(parent *kong.Node, name string) *kong.Node {
+	for _, n := range parent.Children {
+		if n.Name == name || slices.Contains(n.Aliases, name) {
+			return n
+		}
+	}
+	return nil
 }
 
 func (t *translation) renameCommand(args []string) []string {
@@ -105,11 +147,11 @@ func (e commandEquivalent) match(args []string) (rest []string, typed string, ok
 // findCommand descends to the command that args begin with, and returns the other words.
 func (t *translation) findCommand(args []string) []string {
 	for len(args) > 0 {
-		at := slices.IndexFunc(t.command.Children, func(n *kong.Node) bool { return n.Name == args[0] || slices.Contains(n.Aliases, args[0]) })
-		if at < 0 {
+		next := subcommand(t.command, args[0])
+		if next == nil {
 			break
 		}
-		t.command, args = t.command.Children[at], args[1:]
+		t.command, args = next, args[1:]
 	}
 	return args
 }

@@ -29,6 +29,23 @@ func mistakes() [][2]string {
 		{"secret create s", "Use: chronik secret new s"},
 		{"token revoke abc", "Instead of token revoke, use token delete."},
 
+		// The verb before the resource, plurals, and files without a flag
+		{"create topic x --partitions 3", "Use: chronik topic create x --partitions 3"},
+		{"--server n1:8080 list topics", "Use: chronik topic list --server n1:8080"},
+		{"get queues", "Use: chronik queue list"},
+		{"get queue q", "Use: chronik queue describe q"},
+		{"get schema s", "Use: chronik schema get s"},
+		{"add user bob", "Use: chronik user create bob"},
+		{"run schedule s", "Use: chronik schedule run s"},
+		{"pause queue q", "Use: chronik queue alter q --pause"},
+		{"delete topic x", "Instead of delete topic, use topic delete."},
+		{"empty topic x", `The resource comes first, as in "chronik topic create".`},
+		{"users list", "Use: chronik user list"},
+		{"queues pause q", "Use: chronik queue alter q --pause"},
+		{"mirrors", "Instead of mirrors, use mirror."},
+		{"apply shop.yaml --dry-run", "Use: chronik apply --dry-run --file shop.yaml"},
+		{"apply -f a.yaml b.yaml c.yaml", "Use: chronik apply -f a.yaml --file b.yaml --file c.yaml"},
+
 		// kcat
 		{"-b n1:9092 -C -t orders -o beginning -e", "Use: chronik consume orders --from earliest --server n1:8080"},
 		{"-C -torders -o-10 -c5 -K: -D; -p 0", "Use: chronik consume orders --from -10 --limit 5 -K: --delimiter ';' -p 0"},
