@@ -47,4 +47,5 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["/chronik"]
 # Variables and a configuration file override these defaults, and arguments to "docker run"
 # replace them. "serve --insecure" gives full access to any client that can reach the ports.
+# CHRONIK_INSECURE=true alone allows plaintext, but keeps the secret file and so authentication.
 CMD ["serve", "--default", "secret-file=/data/chronik.secret", "--default", "http-advertise=127.0.0.1:8080", "--default", "kafka-advertise=127.0.0.1:9092"]

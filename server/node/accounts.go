@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -110,6 +111,28 @@ func (n *Node) checkAccounts(now *auth.Accounts) error {
 // lenient tells whether this node serves who has not logged in, in an open
 // cluster: nobody else can reach it, or that was accepted.
 func (n *Node) lenient() bool { return n.cfg.Insecure || n.cfg.Private() }
+
+// warnOfInsecure is for a user who expects --insecure to turn authentication off. It does not, because
+// the image's default command has a secret file, and a cluster that starts with one enforces authentication.
+func (n *Node) warnOfInsecure() {
+	if n.cfg.Insecure && n.Security().LoginRequired() {
+		n.log.Warn("--insecure (CHRONIK_INSECURE) allows plaintext, but this cluster has a secret file and still requires authentication",
+			"to_create_a_user", "chronik user create NAME --role admin --secret-file "+n.cfg.SecretFile,
+			"to_allow_anonymous_clients", "chronik security open --secret-file "+n.cfg.SecretFile)
+	}
+}
+
+// insecureSecurity gives that explanation to anonymous HTTP clients.
+type insecureSecurity struct{ *security.Service }
+
+func (s insecureSecurity) HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
+	who, err := s.Service.HTTP(ctx, header, from, state)
+	if header == "" && errors.Is(err, security.ErrUnauthenticated) {
+		err = fmt.Errorf("%w; --insecure (CHRONIK_INSECURE) does not turn it off in a cluster with a secret file: send credentials, "+
+			"or have an administrator allow anonymous clients with \"chronik security open\"", err)
+	}
+	return who, err
+}
 
 // follow carries changes of the policy to connections and to the data directory.
 func (n *Node) follow(a *accounts) {

@@ -10,9 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -82,6 +85,25 @@ func openDataDir(files vfs.FS, dir string, node int32, known ...string) (*dataDi
 		return nil, errors.Join(err, lock.Close())
 	}
 	return d, nil
+}
+
+// explainDataDir adds what to do if err denies access to the data directory dir, to a file in it or to a parent.
+func explainDataDir(err error, dir string) error {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok {
+		return err
+	}
+	dir, _ = filepath.Abs(dir) // without a working directory, both are empty and match
+	file, _ := filepath.Abs(failed.Path)
+	switch uid := os.Geteuid(); {
+	case !strings.HasPrefix(file+"/", dir+"/") && !strings.HasPrefix(dir+"/", file+"/"):
+	case errors.Is(failed, syscall.EROFS):
+		return fmt.Errorf("%w; mount a writable volume at %s, or choose another --data-dir", err, dir)
+	case errors.Is(failed, fs.ErrPermission) && uid >= 0: // Windows has no user ids
+		return fmt.Errorf("%w; the node runs as user id %d, which must be able to write to %s: as root, create the directory and run "+
+			"\"chown -R %[2]d:%[4]d\" on it (for a container, on the mounted directory of the host), or choose another --data-dir", err, uid, dir, os.Getegid())
+	}
+	return err
 }
 
 // makeDir creates dir and its parents, durably.

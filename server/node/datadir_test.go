@@ -3,12 +3,15 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
@@ -22,6 +25,36 @@ func TestVersionsAreDocumented(t *testing.T) {
 	want := fmt.Sprintf("data directory %d, metadata commands %d, peer protocol %d.", formatVersion, meta.CommandVersion(), wire.Version)
 	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), want) {
 		t.Errorf("docs/internals/ARCHITECTURE.md does not say %q", want)
+	}
+}
+
+// deniedFS fails to lock any file with err.
+type deniedFS struct {
+	vfs.FS
+	err error
+}
+
+func (d deniedFS) Lock(name string) (io.Closer, error) {
+	return nil, &os.PathError{Op: "open", Path: name, Err: d.err}
+}
+
+func TestUnwritableDataDirSaysWhatToDo(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for cause, want := range map[error]string{
+		syscall.EACCES: fmt.Sprintf(`user id %d, which must be able to write to %s`, os.Geteuid(), dir),
+		syscall.EROFS:  "mount a writable volume at " + dir,
+	} {
+		var cfg config.Config
+		cfg.DataDir = dir
+		_, err := Start(t.Context(), cfg, Options{FS: deniedFS{vfs.OS(), cause}})
+		if !errors.Is(err, cause) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	other := &os.PathError{Op: "open", Path: dir + "-secrets/chronik.secret", Err: syscall.EACCES}
+	if err := explainDataDir(other, dir); err.Error() != other.Error() {
+		t.Errorf("a file outside of the directory: %v", err)
 	}
 }
 

@@ -227,7 +227,7 @@ func Start(ctx context.Context, cfg config.Config, o Options) (*Node, error) {
 	if err := n.start(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ShutdownTimeout)
 		defer cancel()
-		return nil, errors.Join(err, n.Abort(ctx))
+		return nil, errors.Join(explainDataDir(err, cfg.DataDir), n.Abort(ctx))
 	}
 	return n, nil
 }
@@ -277,6 +277,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.registry.MustRegister(telemetry.NewStateCollector(n.state))
 	n.warnOfFounding()
+	n.warnOfInsecure()
 	n.watchProgress()
 	n.history = startLoadHistory(n.broker.Counters)
 	n.ready.Store(true)

@@ -144,7 +144,9 @@ var console = sync.OnceValue(web.New)
 func (n *Node) serve() {
 	var judge api.Security // nil without a secret file: there can be no users
 	if n.secured != nil {
-		judge = n.Security()
+		if judge = n.Security(); n.cfg.Insecure {
+			judge = insecureSecurity{n.Security()}
+		}
 	}
 	metadata, replicas, _ := n.broker.Internals()
 	deps := api.Deps{
