@@ -29,6 +29,11 @@ info:
     restore and requests for a session, token or signed URL ignore it.
 
 
+    **Conditions and dry runs.** A request that changes something never ignores `If-Match`, `If-None-Match`,
+    `If-Unmodified-Since`, an `expect` parameter, `validate_only` or `dry_run`. An operation that does not support it
+    returns 400. The PUT of a topic or a user supports `If-None-Match: *`, and then returns 409 if that exists.
+
+
     **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
     unsupported method returns 405 with an `Allow` header.
 
@@ -696,6 +701,8 @@ paths:
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
@@ -885,6 +892,8 @@ paths:
           description: For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
           schema: {type: string}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
       requestBody:
         required: true
@@ -1070,6 +1079,8 @@ paths:
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
@@ -5801,14 +5812,15 @@ components:
       in: header
       description: >-
         On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has
-        no value.
+        no value. On an append, it follows the rules of `If-Match`.
       schema: {type: string}
     IfMatch:
       name: If-Match
       in: header
       description: >-
         Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412
-        `key_precondition`. A weak ETag never matches.
+        `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record,
+        and cannot also have `expect_key_offset`.
       schema: {type: string}
     RegistrySubject:
       name: subject
@@ -8219,7 +8231,7 @@ components:
           type: string
           description: >-
             Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot
-            be applied. It names the first such partition, and the cause.
+            be applied. It names the first such partition. The cause needs Read on the queue and on that topic.
         incomplete:
           type: boolean
           description: True if some partitions are unavailable. The counts then cover only the others.
@@ -8244,7 +8256,9 @@ components:
         unavailable: {type: boolean, description: True if the partition's leader did not report its state.}
         last_failure:
           type: string
-          description: The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+          description: >-
+            The latest reason for a release, a rejection or a failed dead letter since the leader last changed. Without Read
+            on the queue and on the topic, it has only the kind of failure.
         last_failure_at: {type: string, format: date-time}
     QueueBlocked:
       type: string
