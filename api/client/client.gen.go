@@ -3158,7 +3158,7 @@ type Queue struct {
 	// Expired Records that retention or a trim deleted before they were done.
 	Expired int64 `json:"expired"`
 
-	// FilterError Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause.
+	// FilterError Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition. The cause needs Read on the queue and on that topic.
 	FilterError *string `json:"filter_error,omitempty"`
 	From        string  `json:"from"`
 
@@ -3324,7 +3324,7 @@ type QueuePartition struct {
 	Delayed *int64        `json:"delayed,omitempty"`
 	Expired *int64        `json:"expired,omitempty"`
 
-	// LastFailure The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+	// LastFailure The latest reason for a release, a rejection or a failed dead letter since the leader last changed. Without Read on the queue and on the topic, it has only the kind of failure.
 	LastFailure   *string    `json:"last_failure,omitempty"`
 	LastFailureAt *time.Time `json:"last_failure_at,omitempty"`
 	Locked        *int64     `json:"locked,omitempty"`
@@ -5541,6 +5541,12 @@ type ProduceBatchParams struct {
 	// - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of records written and the first 100 errors. Use it for more than a few million lines. Always applies to `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you should retry the request.
 	// - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
 	Prefer *Prefer `json:"Prefer,omitempty"`
+
+	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
+	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
 // ProduceBatchParamsAcks defines parameters for ProduceBatch.
@@ -5604,7 +5610,7 @@ type DeleteKeyParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
+	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -5637,7 +5643,7 @@ type GetKeyParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -5676,7 +5682,7 @@ type HeadKeyParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -5725,10 +5731,10 @@ type PutKeyParams struct {
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
-	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
+	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHeader A record header, as `Name=value` or `Name=:base64:`. Can be repeated. Order and case are preserved. A comma-separated list is split only if all its values use the `:base64:` form. If your client joins repeated headers, as `fetch` does, use that form or the `header` query parameter.
@@ -5902,7 +5908,7 @@ type ReadPartitionParams struct {
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -6001,6 +6007,12 @@ type ProduceToPartitionParams struct {
 	// - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of records written and the first 100 errors. Use it for more than a few million lines. Always applies to `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you should retry the request.
 	// - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
 	Prefer *Prefer `json:"Prefer,omitempty"`
+
+	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
+	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
 // ProduceToPartitionParamsAcks defines parameters for ProduceToPartition.
@@ -6028,7 +6040,7 @@ type GetRecordParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -6073,7 +6085,7 @@ type HeadRecordParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -6280,6 +6292,12 @@ type ProduceRecordParams struct {
 	// - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of records written and the first 100 errors. Use it for more than a few million lines. Always applies to `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you should retry the request.
 	// - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
 	Prefer *Prefer `json:"Prefer,omitempty"`
+
+	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
+	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
 // ProduceRecordParamsAcks defines parameters for ProduceRecord.
@@ -12291,6 +12309,28 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 			req.Header.Set("Prefer", headerParam7)
 		}
 
+		if params.IfMatch != nil {
+			var headerParam8 string
+
+			headerParam8, err = runtime.StyleParamWithOptions("simple", false, "If-Match", *params.IfMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-Match", headerParam8)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam9 string
+
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam9)
+		}
+
 	}
 
 	return req, nil
@@ -14332,6 +14372,28 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 			req.Header.Set("Prefer", headerParam7)
 		}
 
+		if params.IfMatch != nil {
+			var headerParam8 string
+
+			headerParam8, err = runtime.StyleParamWithOptions("simple", false, "If-Match", *params.IfMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-Match", headerParam8)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam9 string
+
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam9)
+		}
+
 	}
 
 	return req, nil
@@ -15556,6 +15618,28 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 			}
 
 			req.Header.Set("Prefer", headerParam7)
+		}
+
+		if params.IfMatch != nil {
+			var headerParam8 string
+
+			headerParam8, err = runtime.StyleParamWithOptions("simple", false, "If-Match", *params.IfMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-Match", headerParam8)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam9 string
+
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam9)
 		}
 
 	}

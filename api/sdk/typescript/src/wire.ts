@@ -594,7 +594,7 @@ export interface components {
              */
             oldest_ms: number;
             blocked?: components["schemas"]["QueueBlocked"];
-            /** @description Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause. */
+            /** @description Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition. The cause needs Read on the queue and on that topic. */
             filter_error?: string;
             /** @description True if some partitions are unavailable. The counts then cover only the others. */
             incomplete?: boolean;
@@ -714,7 +714,7 @@ export interface components {
             blocked?: components["schemas"]["QueueBlocked"];
             /** @description True if the partition's leader did not report its state. */
             unavailable?: boolean;
-            /** @description The latest reason for a release, a rejection or a failed dead letter since the leader last changed. */
+            /** @description The latest reason for a release, a rejection or a failed dead letter since the leader last changed. Without Read on the queue and on the topic, it has only the kind of failure. */
             last_failure?: string;
             /** Format: date-time */
             last_failure_at?: string;

@@ -213,7 +213,7 @@ class QueuePartition(TypedDict):
     """
     last_failure: NotRequired[str]
     """
-    The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+    The latest reason for a release, a rejection or a failed dead letter since the leader last changed. Without Read on the queue and on the topic, it has only the kind of failure.
     """
     last_failure_at: NotRequired[str]
 
