@@ -111,7 +111,8 @@ func TestBrowserConfirmsARepeatOfJobs(t *testing.T) {
 	}
 
 	s.show("queues")
-	s.openDialog("New queue")
+	s.press("New queue")
+	s.await(`document.querySelector("dialog[open]")`)
 	s.fill("name", "new")
 	s.fill("topics", "jobs")
 	s.press("Create")
