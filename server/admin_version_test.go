@@ -240,3 +240,28 @@ func TestUpgradeErrorsNameTheAwaitedNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicationFactorIsFixedOnlyAfterAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, agree := mixedBroker(t)
+		if _, _, err := b.EnsureTopic(t.Context(), TopicSpec{Name: "t"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.SetReplicationFactor(t.Context(), "t", 1, 0, true); !errors.Is(err, ErrInvalidReplication) {
+			t.Errorf("changing the factor: %v", err)
+		}
+		if _, err := b.Reassign(t.Context(), "t", 0, []NodeID{1}); err != nil {
+			t.Errorf("a reassignment that 0.5.0 accepts: %v", err)
+		}
+		if topic, _ := b.Topic("t"); !topic.AutomaticReplication {
+			t.Error("the factor was fixed before the agreement")
+		}
+		agree()
+		if err := b.SetReplicationFactor(t.Context(), "t", 1, 0, false); err != nil {
+			t.Error(err)
+		}
+		if topic, _ := b.Topic("t"); topic.AutomaticReplication || topic.ReplicationFactor != 1 {
+			t.Errorf("after the agreement: %+v", topic)
+		}
+	})
+}

@@ -217,6 +217,9 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 	if len(changes) == 0 && c.Partitions == 0 && c.ReplicationFactor == 0 {
 		return usagef("nothing to change: use --config, --unset, --partitions or --replication-factor")
 	}
+	if _, named := changes["min.insync.replicas"]; named && c.ReplicationFactor != 0 {
+		return usagef("min.insync.replicas must not exceed the replication factor at any time: change them in two commands")
+	}
 	api, err := c.client(ctx, streams)
 	if err != nil {
 		return err

@@ -46,3 +46,18 @@
     - "server/internal/domain: Mutation.AcknowledgesWithoutLease: new exported name"
     - "server/queue/internal/delivery: Mutation.HandsOverNoLocks: new exported name"
     - "server/queue/internal/delivery: Mutation.UnstoredLocks: new exported name"
+
+- reason: Only package meta can define a command, and its planner needs the private loads of the brokers.
+  changes:
+    - "raft/meta: FixReplication.ID: new exported name"
+    - "raft/meta: FixReplication: new exported name"
+    - "raft/meta: Resize: new exported name"
+
+- reason: Package api cannot import server/internal. It validates added partitions, changes replication factors and copies the state of queues.
+  changes:
+    - "server/internal/broker/topicadmin: Admin.CheckGrowth: new exported name"
+    - "server/internal/domain: Topic.AutomaticReplication: new exported name"
+    - "server/queue: Service.ConfigureFrom: new exported name"
+    - "server/queue: Service.StateSource: new exported name"
+    - "server: Broker.CheckGrowth: new exported name"
+    - "server: Broker.SetReplicationFactor: new exported name"

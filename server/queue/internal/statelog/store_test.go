@@ -178,6 +178,19 @@ func TestObsoleteStateIsDeleted(t *testing.T) {
 	})
 }
 
+func TestCopyRejectsAStateAboveItsLimit(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		s, to := open(t, c, 0), Key{Queue: [16]byte{9}}
+		for i := range int64(peekBytes/MaxWriteBytes + 1) {
+			write(t, s, Page{Number: i, Data: make([]byte, MaxWriteBytes)})
+		}
+		if err := c.stores[1].Copy(t.Context(), someKey(), to); !errors.Is(err, server.ErrTooLarge) {
+			t.Errorf("got %v", err)
+		}
+		write(t, s, page(0, "the original is not fenced"))
+	})
+}
+
 // Releases that run side by side must agree on these bytes, and on the partition of a key.
 func TestWireFormat(t *testing.T) {
 	pages := []Page{page(-1, "ab"), {Number: 300}}
