@@ -25,6 +25,8 @@ import (
 const (
 	maxCredentialsFile = 1 << 20
 	instanceTimeout    = 5 * time.Second
+	// refreshPause follows a failed refresh of valid keys, because all requests wait during an attempt.
+	refreshPause = 30 * time.Second
 	// maxQuoted limits the characters of a response that an error repeats.
 	maxQuoted = 300
 )
@@ -34,13 +36,15 @@ const (
 type provider struct {
 	url      storeurl.URL
 	instance *credentials.IAM // nil for other sources
+	now      func() time.Time
 
 	mu                sync.Mutex
 	current, previous credentials.Value
+	retryAt           time.Time // zero unless the last refresh of the instance's keys has failed
 }
 
 func newProvider(u storeurl.URL, transport http.RoundTripper) (*provider, error) {
-	p := &provider{url: u}
+	p := &provider{url: u, now: time.Now}
 	if u.Credentials == storeurl.Instance {
 		p.instance = &credentials.IAM{Region: u.Region, Client: &http.Client{
 			Transport: transport, Timeout: instanceTimeout,
@@ -66,6 +70,11 @@ func (p *provider) String() string {
 
 // IsExpired makes every request read the file again, so that a rotation needs no restart.
 func (p *provider) IsExpired() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.retryAt.IsZero() {
+		return !p.now().Before(p.retryAt) || !p.now().Before(p.current.Expiration)
+	}
 	return p.url.Credentials == storeurl.File || p.instance != nil && p.instance.IsExpired()
 }
 
@@ -73,12 +82,18 @@ func (p *provider) Retrieve() (credentials.Value, error) { return p.RetrieveWith
 
 func (p *provider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	v, err := p.load(cc)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil && p.instance != nil {
+		// A refresh starts well before the keys expire.
+		if p.retryAt = p.now().Add(refreshPause); p.now().Before(p.current.Expiration) {
+			return p.current, nil
+		}
+	}
 	if err != nil {
 		return v, fmt.Errorf("%w: %v", ErrUnavailable, err) // a file may be in the middle of a rotation
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if v != p.current {
+	if p.retryAt = (time.Time{}); v != p.current {
 		p.previous, p.current = p.current, v
 	}
 	return v, nil
@@ -96,14 +111,28 @@ func (p *provider) load(cc *credentials.CredContext) (v credentials.Value, err e
 		}
 	case storeurl.Instance:
 		if v, err = p.instance.RetrieveWithCredContext(cc); err != nil || v.AccessKeyID == "" {
-			cause := "the credentials service returned no key" // its response may repeat a token
-			if e, ok := errors.AsType[*url.Error](err); ok {
-				cause = e.Err.Error()
-			}
-			err = fmt.Errorf("credentials=instance: %s: check %s, or use another source", cause, p)
+			err = fmt.Errorf("credentials=instance: %s: check %s, or use another source", p.instanceCause(err), p)
 		}
 	}
 	return v, err
+}
+
+// instanceCause says why the credentials service gave no key. Its response may repeat the token of the request.
+func (p *provider) instanceCause(err error) string {
+	cause := "the credentials service returned no key"
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		cause = e.Err.Error()
+	} else if e, ok := errors.AsType[credentials.ErrorResponse](err); ok {
+		cause = fmt.Sprintf("AWS STS responded with %s (%s)", e.STSError.Code, e.STSError.Message)
+	} else if err != nil {
+		cause += ": " + err.Error()
+	}
+	tokens := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN")
+	for _, variable := range []string{"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"} {
+		token, _ := os.ReadFile(os.Getenv(variable)) // a token that cannot be read was not sent
+		tokens += " " + string(token)
+	}
+	return p.redactWith(cause, tokens)
 }
 
 func staticKeys(lookup func(name string) string) (credentials.Value, error) {
@@ -176,12 +205,15 @@ func parseCredentials(text []byte, profile string) (v credentials.Value, err err
 
 // redact makes text from the store safe to print. It drops each word that has a piece of a
 // credential, because the whole may have been escaped or truncated.
-func (p *provider) redact(text string) string {
+func (p *provider) redact(text string) string { return p.redactWith(text, "") }
+
+// redactWith is redact with further secrets, which are separated by spaces.
+func (p *provider) redactWith(text, secrets string) string {
 	const piece = 12
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	words := strings.FieldsFunc(fmt.Sprintf("%.*s", 2*maxQuoted, text), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	for _, v := range []credentials.Value{p.current, p.previous} {
+	for _, v := range []credentials.Value{p.current, p.previous, {SessionToken: secrets}} {
 		for _, secret := range strings.Fields(v.AccessKeyID + " " + v.SecretAccessKey + " " + v.SessionToken) {
 			n := min(piece, len(secret))
 			for at := 0; at+n <= len(secret); at++ {
