@@ -186,7 +186,10 @@ func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 				}
 				return err
 			}
-			_, err := k.broker.AlterConfigs(ctx, name, changes)
+			altered, err := k.broker.AlterConfigs(ctx, name, changes)
+			if err == nil {
+				k.warnNotInEffect(altered, func(name string) bool { return altered.Configs[name] != t.Configs[name] })
+			}
 			return err
 		},
 	}, nil

@@ -45,12 +45,14 @@ func (c *conn) receive(f *frame) (*call, error) {
 	call.api = c.k.find(key)
 	switch {
 	case call.api == nil:
+		c.warnUnsupported(call)
 		return nil, fmt.Errorf("%w: unknown key %d", errProtocol, key)
 	case version >= call.api.min && version <= call.api.max:
 	case key == keyApiVersions:
 		call.version, call.unsupported = 0, true
 		return call, nil
 	default:
+		c.warnUnsupported(call)
 		return nil, fmt.Errorf("%w: %s version %d is not supported", errProtocol, call.api.name, version)
 	}
 	if p := c.client; p != nil {

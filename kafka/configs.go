@@ -137,7 +137,7 @@ func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResour
 		}
 		return k.nodeConfigs(), nil
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return k.groupConfigs(want.ResourceName)
+		return k.groupConfigs(call, want.ResourceName)
 	}
 	return nil, fmt.Errorf("%w: resource type %d has no configs", errResource, want.ResourceType)
 }
@@ -191,6 +191,9 @@ func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 		e, d := &entries[i], &details[i]
 		c := describe(e.Name, e.Value, topicSource(layers, e, d.Node), typeOf(d.Kind))
 		c.IsDefault, c.Documentation = e.IsDefault, kmsg.StringPtr(d.Doc)
+		if declared, set := t.Configs[e.Name]; set && declared != e.Value {
+			c.Documentation = new(fmt.Sprintf("%s The topic declares %s, but %s is in effect.", d.Doc, declared, e.Value))
+		}
 		c.ReadOnly = e.Name == topicconfig.Mirror
 		if !e.IsDefault {
 			addSynonym(&c, e.Name, e.Value, c.Source)
@@ -199,6 +202,15 @@ func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 		list = append(list, c)
 	}
 	return list
+}
+
+// warnNotInEffect logs the configs that a client has just set but that act as another value, because Kafka's responses have no warnings.
+func (k *Listener) warnNotInEffect(t server.Topic, isNew func(name string) bool) {
+	for _, e := range k.broker.DescribeConfigs(t) {
+		if declared, set := t.Configs[e.Name]; set && declared != e.Value && isNew(e.Name) {
+			k.log.Warn("a topic config asks for more than the topic provides", "topic", t.Name, "config", e.Name, "declared", declared, "in_effect", e.Value)
+		}
+	}
 }
 
 // topicSource returns the source of a topic config's value. node is the name of the node config that gives its default.

@@ -13,6 +13,7 @@ import (
 // wrapper must forward these methods. extensions_test.go checks that the node's own types have them.
 type extensions struct {
 	configs    configChecker     // if nil, validate-only requests do not check that older nodes can read a config
+	groups     groupConfigStore  // if nil, only share groups have configs
 	rejections rejectionTracker  // if nil, a producer's later batches can overtake a rejected one
 	tiers      tierLocator       // if nil, ListOffsets reports that no record is in tiered storage
 	scram      SCRAMAlterer      // if nil, a user's SCRAM credentials are changed one by one, not atomically
@@ -24,6 +25,12 @@ type extensions struct {
 
 type configChecker interface {
 	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
+}
+
+type groupConfigStore interface {
+	GroupConfigs(group string) map[string]string
+	ConfiguredGroups() []string
+	AlterGroupConfigs(ctx context.Context, group string, validateOnly bool, change func(configs map[string]string) error) error
 }
 
 type rejectionTracker interface {
@@ -42,6 +49,7 @@ type accountSource interface{ Accounts() *auth.Accounts }
 
 func extensionsOf(o *Options) (e extensions) {
 	e.configs, _ = o.Broker.(configChecker)
+	e.groups, _ = o.Broker.(groupConfigStore)
 	e.rejections, _ = o.Logs.(rejectionTracker)
 	e.tiers, _ = o.Logs.(tierLocator)
 	e.scram, _ = o.Security.(SCRAMAlterer)

@@ -12,6 +12,7 @@ import (
 // Security, which embeds it. SCRAMAlterer is checked in package node.
 var (
 	_ configChecker     = (*server.Broker)(nil)
+	_ groupConfigStore  = (*server.Broker)(nil)
 	_ rejectionTracker  = (*server.LedLogs)(nil)
 	_ tierLocator       = (*server.LedLogs)(nil)
 	_ exclusionReporter = (*server.LedLogs)(nil)

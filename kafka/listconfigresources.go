@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// listConfigResources handles ListConfigResources (KIP-1142). Only nodes, topics and share groups
+// listConfigResources handles ListConfigResources (KIP-1142). Only nodes, topics and groups
 // have configs, so the lists of Kafka's other resource types are empty. Version 0 lists client
 // metrics subscriptions only.
 func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kmsg.ListConfigResourcesRequest) kmsg.Response {
@@ -49,10 +49,10 @@ func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kms
 			}
 		})
 	}
-	if wanted(kmsg.ConfigResourceTypeGroupConfig) && k.queues != nil {
-		for _, q := range k.queues.Catalog.List() {
-			if len(setShareConfigs(&q.Settings)) > 0 && call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Group, Name: q.Name}) {
-				add(kmsg.ConfigResourceTypeGroupConfig, q.Name)
+	if wanted(kmsg.ConfigResourceTypeGroupConfig) {
+		for _, name := range k.configuredGroups() {
+			if call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Group, Name: name}) {
+				add(kmsg.ConfigResourceTypeGroupConfig, name)
 			}
 		}
 	}

@@ -135,6 +135,7 @@ type Listener struct {
 	schemas      *schema.Registry
 	log          *slog.Logger
 	trimWarnings *rate.Limiter // see warnTrimmed
+	unsupported  unsupportedLog
 	limits       Limits
 	settings     []Setting
 	changing     func() []Setting // Options.ClusterSettings

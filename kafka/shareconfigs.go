@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,12 +17,11 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// shareConfig defines one of Kafka's share group configs. The value that a Kafka client sets is stored as text in
-// queue.Settings.KafkaConfigs. Some configs also have their own field in queue.Settings. If the two disagree, the field
-// wins, because the HTTP API updates only the field.
+// shareConfig defines one of Kafka's group configs; see also consumerConfigs. For a share group, the value that a Kafka
+// client sets is stored as text in queue.Settings.KafkaConfigs. Some configs also have their own field in
+// queue.Settings. If the two disagree, the field wins, because the HTTP API updates only the field.
 type shareConfig struct {
 	name, initial, doc string
 	kind               kmsg.ConfigType
@@ -38,6 +39,12 @@ const (
 	shareRenewEnable       = "share.renew.acknowledge.enable"
 )
 
+// The configs of dead letters (KIP-1191). Package queue reads them from queue.Settings.KafkaConfigs.
+const (
+	deadLetterTopic = "errors.deadletterqueue.topic.name"
+	deadLetterCopy  = "errors.deadletterqueue.copy.record.enable"
+)
+
 // The default session timeout and heartbeat interval, in milliseconds.
 const (
 	defaultShareSession   = 45_000
@@ -47,8 +54,20 @@ const (
 // shareConfigs lists the share group configs, sorted by name, with the defaults and ranges of Apache Kafka.
 func shareConfigs() []shareConfig {
 	return []shareConfig{
+		{name: deadLetterCopy, initial: "false", kind: kmsg.ConfigTypeBoolean, parse: oneOf("true", "false"),
+			doc: "Whether a dead letter has the key, value and headers of its record. The default is true for a topic that was chosen over HTTP.",
+			get: func(s *queue.Settings) string {
+				chosenOverHTTP := s.DeadLetterTopic != "" && s.DeadLetterTopic != s.KafkaConfigs[deadLetterTopic]
+				return cmp.Or(s.KafkaConfigs[deadLetterCopy], strconv.FormatBool(chosenOverHTTP))
+			}},
+		{name: deadLetterTopic, kind: kmsg.ConfigTypeString, parse: topicOrEmpty,
+			doc: "The topic that gets a dead letter for each record that is rejected or reaches the delivery limit.",
+			get: func(s *queue.Settings) string { return s.DeadLetterTopic },
+			set: func(s *queue.Settings, v string) { s.DeadLetterTopic = v }},
 		{name: "share.assignment.interval.ms", initial: "1000", kind: kmsg.ConfigTypeInt, parse: intBetween(0, 15_000),
 			doc: "Has no effect: every heartbeat gets the current assignment."},
+		{name: "share.assignor.offload.enable", initial: "true", kind: kmsg.ConfigTypeBoolean, parse: oneOf("true", "false"),
+			doc: "Has no effect: assignments need no thread pool."},
 		{name: "share.auto.offset.reset", initial: "latest", kind: kmsg.ConfigTypeString, parse: canonicalStart,
 			doc: "Where the group starts in a topic that it has not read before.",
 			get: func(s *queue.Settings) string { return formatStart(s.From) },
@@ -119,6 +138,13 @@ func oneOf(values ...string) func(string) (string, error) {
 	}
 }
 
+func topicOrEmpty(value string) (string, error) {
+	if value != "" && server.CheckTopicName(value) != nil {
+		return "", errors.New("must be the name of a topic, or empty")
+	}
+	return value, nil
+}
+
 // byDuration matches a lowercase by_duration offset reset value, which holds an ISO 8601
 // duration. It captures the days and the time part.
 var byDuration = regexp.MustCompile(`^by_duration:p(?:(\d{1,5})d)?(?:t((?:\d{1,10}h)?(?:\d{1,10}m)?(?:\d{1,10}(?:\.\d{1,9})?s)?))?$`)
@@ -172,6 +198,14 @@ func (c *shareConfig) value(s *queue.Settings) (value string, set bool) {
 	return value, set
 }
 
+// check is parse with an error for the client.
+func (c *shareConfig) check(value string) (canonical string, err error) {
+	if canonical, err = c.parse(value); err != nil {
+		return "", fmt.Errorf("%w: %s %w, not %.128q", server.ErrInvalidConfig, c.name, err, value)
+	}
+	return canonical, nil
+}
+
 // changeShareConfigs applies changes to s. A nil value restores the default.
 func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
 	configs := shareConfigs()
@@ -190,9 +224,9 @@ func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
 			value = strings.TrimSpace(*changes[name])
 			texts[name] = value
 		}
-		canonical, err := c.parse(value)
+		canonical, err := c.check(value)
 		if err != nil {
-			return fmt.Errorf("%w: %s %w, not %.128q", server.ErrInvalidConfig, name, err, value)
+			return err
 		}
 		if c.kind != kmsg.ConfigTypeString && changes[name] != nil {
 			texts[name] = canonical
@@ -221,24 +255,6 @@ func (k *Listener) shareSettings(name string) (queue.Settings, error) {
 	return queue.KafkaDefaults(), nil
 }
 
-func (k *Listener) groupConfigs(name string) (list []configDescription, err error) {
-	s, err := k.shareSettings(name)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range shareConfigs() {
-		value, set := c.value(&s)
-		d := describe(c.name, value, kmsg.ConfigSourceDefaultConfig, c.kind)
-		if set {
-			d = describe(c.name, value, kmsg.ConfigSourceGroupConfig, c.kind)
-			addSynonym(&d, c.name, value, d.Source)
-		}
-		d.Documentation = &c.doc
-		list = append(list, d)
-	}
-	return list, nil
-}
-
 // setShareConfigs returns the share group configs that are explicitly set in s, by name. It does not modify s.
 func setShareConfigs(s *queue.Settings) map[string]string {
 	values := map[string]string{}
@@ -250,35 +266,43 @@ func setShareConfigs(s *queue.Settings) map[string]string {
 	return values
 }
 
-// groupTarget returns the configTarget of a share group. A client may set configs before the group exists. That creates
+// alterShareConfigs changes the configs of a share group. A client may set configs before the group exists. That creates
 // the group's queue without any topics, to store the configs until the first member joins.
-func (k *Listener) groupTarget(call *call, name string) (*configTarget, error) {
-	s, err := k.shareSettings(name)
-	if err != nil {
-		return nil, err
+func (k *Listener) alterShareConfigs(ctx context.Context, call *call, name string, changes map[string]*string, validateOnly bool) error {
+	change := func(current *queue.Settings) (queue.Settings, error) {
+		s := settingsOrDefaults(current)
+		err := changeShareConfigs(&s, changes)
+		_, topicNamed := changes[deadLetterTopic]
+		if _, copyNamed := changes[deadLetterCopy]; err == nil && (topicNamed || copyNamed) {
+			err = call.authorizeDeadLetters(&s)
+		}
+		return s, err
 	}
-	t := &configTarget{set: setShareConfigs(&s)}
-	for _, c := range shareConfigs() {
-		t.entries = append(t.entries, topicconfig.Entry{Name: c.name, Kind: topicconfig.KindEnum}) // no group config is a list
-	}
-	t.change = func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
-		if err := changeShareConfigs(&s, changes); err != nil {
-			return err
-		}
-		if len(s.KafkaConfigs) == 0 { // do not create a queue only to reset configs to their defaults
-			if _, err := k.queues.Catalog.Get(ctx, name); errors.Is(err, queue.ErrUnknownQueue) {
-				return nil
-			}
-		}
-		if validateOnly {
-			return k.queues.Catalog.Validate(ctx, name, s)
-		}
-		_, err := call.configureQueue(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
-			s := settingsOrDefaults(current)
-			err := changeShareConfigs(&s, changes)
-			return s, err
-		})
+	current, err := k.shareSettings(name)
+	if err != nil || len(changes) == 0 {
 		return err
 	}
-	return t, nil
+	s, err := change(&current)
+	if err != nil {
+		return err
+	}
+	if len(s.KafkaConfigs) == 0 { // do not create a queue only to reset configs to their defaults
+		if _, err := k.queues.Catalog.Get(ctx, name); errors.Is(err, queue.ErrUnknownQueue) {
+			return nil
+		}
+	}
+	if validateOnly {
+		return k.queues.Catalog.Validate(ctx, name, s)
+	}
+	configure := func() (partitions int32, err error) {
+		_, err = call.configureQueue(ctx, name, change)
+		return 1, err
+	}
+	if s.DeadLetterTopic != "" && s.DeadLetterTopic != current.DeadLetterTopic {
+		if _, err := k.broker.Topic(s.DeadLetterTopic); err != nil { // the queue creates it
+			return call.mutate(math.MaxInt16, 1, configure)
+		}
+	}
+	_, err = configure()
+	return err
 }

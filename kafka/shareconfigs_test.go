@@ -3,6 +3,7 @@ package kafka
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,9 +15,10 @@ import (
 func TestReferenceShareConfigs(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("| Config | Default | Value | Meaning |\n|-|-|-|-|\n")
-	for _, c := range shareConfigs() {
-		_, rule := c.parse("")
-		fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", c.name, c.initial, strings.TrimPrefix(rule.Error(), "must be "), c.doc)
+	for _, c := range slices.Concat(shareConfigs(), consumerConfigs()) {
+		_, rule := c.parse(strings.Repeat("?", 1000))
+		initial := strings.ReplaceAll("`"+c.initial+"`", "``", "")
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", c.name, initial, strings.TrimPrefix(rule.Error(), "must be "), c.doc)
 	}
 	manual.CheckSection(t, "../docs/reference/SHARE-CONFIGS.md", "share-configs", b.String())
 }

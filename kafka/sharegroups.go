@@ -130,13 +130,34 @@ func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) e
 	if err := c.require(auth.Write, auth.Resource{Type: auth.Topic, Name: s.DeadLetterTopic}); err != nil {
 		return fmt.Errorf("add %q to queue %q, which has a dead-letter topic: %w", topic, name, err)
 	}
-	// Remember the client as the owner. The queue writes dead letters only while its owner has the Write permission.
+	c.ownDeadLetters(s)
+	return nil
+}
+
+// authorizeDeadLetters checks that the client may change where the records of a queue are copied to. As over HTTP, it
+// needs Read on the queue's topics and Write on the dead-letter topic, and becomes the DeadLetterOwner.
+func (c *call) authorizeDeadLetters(s *queue.Settings) error {
+	for _, topic := range s.Topics {
+		if err := c.require(auth.Read, auth.Resource{Type: auth.Topic, Name: topic}); err != nil && c.canDescribe(topic) {
+			return err
+		} else if err != nil { // it names the topic
+			return fmt.Errorf("%w: changing dead letters requires Read on all topics of the share group", ErrForbidden)
+		}
+	}
+	if s.DeadLetterOwner = nil; s.DeadLetterTopic == "" {
+		return nil
+	}
+	c.ownDeadLetters(s)
+	return c.require(auth.Write, auth.Resource{Type: auth.Topic, Name: s.DeadLetterTopic})
+}
+
+// ownDeadLetters makes the client the owner. The queue writes dead letters only while its owner has the Write permission.
+func (c *call) ownDeadLetters(s *queue.Settings) {
 	var accounts *auth.Accounts
 	if source := c.frame.c.k.ext.accounts; source != nil {
 		accounts = source.Accounts()
 	}
 	s.DeadLetterOwner = queue.NewOwner(c.identity(), accounts)
-	return nil
 }
 
 // require is like authorize, but checks the given permission instead of the one that the API table lists.

@@ -207,7 +207,7 @@ func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
 	r.firstError(nil, dryRun)
 	r.firstError(nil, groupConfig("s", reset, nil))
 	r.firstError(kerr.InvalidConfig, groupConfig("s", reset, new("none")))
-	r.firstError(kerr.InvalidConfig, groupConfig("s", "consumer.session.timeout.ms", new("50000")))
+	r.firstError(kerr.InvalidConfig, groupConfig("s", "group.share.session.timeout.ms", new("50000")))
 	if b.definition("s") != nil {
 		t.Fatal("a request that sets nothing has created the queue")
 	}

@@ -110,6 +110,7 @@ func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.Creat
 		return err
 	}
 	result.TopicID = t.ID
+	k.warnNotInEffect(t, func(string) bool { return !validateOnly })
 	if !call.allowed(auth.DescribeConfigs, auth.Resource{Type: auth.Topic, Name: want.Topic}) {
 		result.ConfigErrorCode = codeTopicForbidden // the topic was still created (KIP-525)
 		return nil

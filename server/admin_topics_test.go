@@ -31,7 +31,7 @@ func TestCreateTopicRefuses(t *testing.T) {
 		{TopicSpec{Name: "t", Assignment: [][]NodeID{{2}}}, ErrInvalidReplication},
 		{TopicSpec{Name: "t", Partitions: 2, Assignment: [][]NodeID{{1}}}, ErrInvalidPartitions},
 		{TopicSpec{Name: "t", Configs: map[string]string{"retention": "1"}}, ErrInvalidConfig},
-		{TopicSpec{Name: "t", Configs: map[string]string{"min.insync.replicas": "2"}}, ErrInvalidConfig},
+		{TopicSpec{Name: "t", Configs: map[string]string{"min.insync.replicas": "0"}}, ErrInvalidConfig},
 	}
 	for _, tt := range tests {
 		for _, validate := range []bool{true, false} {

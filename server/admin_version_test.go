@@ -43,6 +43,7 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 			t.Helper()
 			for name, value := range map[string]string{
 				"compression.zstd.level": "9", "retention.bytes": "-2", "segment.bytes": "1073741825", "chronik.partitioner": "crc32",
+				"max.message.bytes": "104857600", "unclean.leader.election.enable": "true", "remote.copy.lag.ms": "1",
 			} {
 				_, created := b.CreateTopic(ctx, TopicSpec{Name: name, Assignment: here, Configs: map[string]string{name: value}})
 				if err := b.CheckConfigChanges(ctx, map[string]*string{name: &value}); !errors.Is(err, configErr) {
@@ -53,6 +54,11 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 					t.Errorf("%s=%s: create: %v; alter: %v; want %v", name, value, created, altered, configErr)
 				}
 			}
+			_, declared := b.AlterConfigs(ctx, "t", map[string]*string{"min.insync.replicas": new("2")})
+			grouped := b.AlterGroupConfigs(ctx, "g", false, func(configs map[string]string) error { configs["name"] = "1"; return nil })
+			if !errors.Is(declared, configErr) || !errors.Is(grouped, configErr) {
+				t.Errorf("min.insync.replicas above the replicas: %v; a group config: %v; want %v", declared, grouped, configErr)
+			}
 			_, state := b.BeginRestorePartition(ctx, "t", 0, 0, []byte{2})
 			_, batches := b.RestorePartition(ctx, "t", 0, batch)
 			if !errors.Is(state, partitionErr) || !errors.Is(batches, partitionErr) {
@@ -60,6 +66,7 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 			}
 			for _, m := range []BackupMetadata{
 				{Configs: map[string]string{"log.retention.ms": "0"}},
+				{Entries: []Entry{{Space: spaces.GroupConfigs, Key: "g", Value: []byte("{}")}}},
 				{Entries: []Entry{{Space: spaces.Origins, Value: []byte{byte(format.BackedUp)}}}},
 			} {
 				if _, err := b.BeginRestore(ctx, "id", m); !errors.Is(err, restoreErr) {

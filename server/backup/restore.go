@@ -80,8 +80,12 @@ func (r *restoring) fits(ctx context.Context) error {
 				ErrTooFewNodes, t.Name, rf, len(s.Nodes))
 		}
 		if least := minInsync(r.configs(&t)); least > len(s.Nodes) {
-			return fmt.Errorf("%w: topic %q has min.insync.replicas=%d, but the cluster has %d node(s): add nodes, "+
-				"or set --replication-factor", ErrTooFewNodes, t.Name, least, len(s.Nodes))
+			if s.MaxFormatVersion < int(format.CappedConfigs) {
+				return fmt.Errorf("%w: topic %q has min.insync.replicas=%d, but the cluster has %d node(s): add nodes, "+
+					"or set --replication-factor", ErrTooFewNodes, t.Name, least, len(s.Nodes))
+			}
+			r.o.warn(fmt.Sprintf("topic %q has min.insync.replicas=%d, but the cluster has %d node(s): "+
+				"writes are acknowledged with fewer replicas until the topic has that many", t.Name, least, len(s.Nodes)))
 		}
 	}
 	return nil

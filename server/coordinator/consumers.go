@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
@@ -147,6 +148,23 @@ func (c catalog) Topic(name string) (group.CatalogTopic, bool) {
 func (c catalog) TopicByID(id [16]byte) (group.CatalogTopic, bool) {
 	t, err := c.topics.TopicByID(id)
 	return show(&t), err == nil
+}
+
+// configSource is an optional method of Topics.
+type configSource interface {
+	GroupConfigs(group string) map[string]string
+}
+
+var _ configSource = (*server.Broker)(nil)
+
+// GroupConfig returns the value of a group's integer config, or 0 if it is not set.
+func (c catalog) GroupConfig(id, name string) (n int64) {
+	if source, ok := c.topics.(configSource); ok {
+		if value := source.GroupConfigs(id)[name]; value != "" {
+			n, _ = strconv.ParseInt(value, 10, 32) // it was validated before it was stored
+		}
+	}
+	return n
 }
 
 // catalogPage is how many topics are looked at at once.

@@ -57,7 +57,7 @@ type Options struct {
 	// MaxBytes is the memory of this node's groups at which new ones are rejected. 0 means no limit.
 	MaxBytes int64
 	// OffsetRetention is how long the offsets of a group without members are
-	// kept. Default 7 days.
+	// kept, unless the group has the config offsets.retention.minutes. Default 7 days.
 	OffsetRetention time.Duration
 	// LoadWait is how long a request waits for a shard that loads, and
 	// WriteWait for a write. Defaults 5 s, 15 s.

@@ -1,8 +1,12 @@
 package coordinator
 
-import "github.com/chroniklog/chronik/server/group"
+import (
+	"time"
 
-// Expire deletes the offsets that were committed more than Options.OffsetRetention ago, in groups that have been empty
+	"github.com/chroniklog/chronik/server/group"
+)
+
+// Expire deletes the offsets that were committed longer ago than their retention, in groups that have been empty
 // for at least that long. It also deletes the groups that have no offsets left (KIP-211). It covers the partitions of
 // __consumer_offsets that this node has loaded, and waits for its writes. The coordinator calls it periodically.
 func (c *Coordinator) Expire() {
@@ -13,12 +17,21 @@ func (c *Coordinator) Expire() {
 	}
 }
 
-// expire deletes the offsets and empty groups that predate before, a time in milliseconds on the monotonic clock.
+// cutoffOf adjusts before, the cutoff for Options.OffsetRetention, to a group's own offsets.retention.minutes.
+func (c *Coordinator) cutoffOf(id string, before int64) int64 {
+	minutes := catalog{c.o.Topics}.GroupConfig(id, "offsets.retention.minutes")
+	if minutes <= 0 {
+		return before
+	}
+	return before + c.o.OffsetRetention.Milliseconds() - minutes*time.Minute.Milliseconds()
+}
+
+// expire deletes the offsets and empty groups that predate their cutoff. before is in milliseconds on the monotonic clock.
 func (s *shard) expire(before int64) {
 	s.mu.Lock()
 	var ids []string
 	for id, e := range s.groups {
-		if drop, all := e.expired(before); len(drop) > 0 || all {
+		if drop, all := e.expired(s.c.cutoffOf(id, before)); len(drop) > 0 || all {
 			ids = append(ids, id)
 		}
 	}
@@ -26,7 +39,7 @@ func (s *shard) expire(before int64) {
 	for _, id := range ids {
 		lost := 0
 		err := s.forget(id, func(e *entry) ([]group.TopicPartition, bool, error) {
-			drop, all := e.expired(before)
+			drop, all := e.expired(s.c.cutoffOf(id, before))
 			for _, tp := range drop {
 				if k, ok := s.committed(e, tp); ok && losesPosition(&k) {
 					lost++

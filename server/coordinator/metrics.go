@@ -93,7 +93,7 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(m.missed, float64(missed[g.id]), g.id)
 		if g.expires {
 			before, _ := g.shard.OldBefore(m.c.o.OffsetRetention) // a new coordinator only postpones the expiry
-			gauge(m.expiry, float64(max(g.unusedSince-before, 0))/1000, g.id)
+			gauge(m.expiry, float64(max(g.unusedSince-m.c.cutoffOf(g.id, before), 0))/1000, g.id)
 		}
 		gauge(m.generation, float64(g.generation), g.id)
 		ch <- prometheus.MustNewConstMetric(m.rebalances, prometheus.CounterValue, float64(g.rebalances), g.id)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -235,7 +236,20 @@ func (g *ConsumerGroup) session(m *consumerMember) time.Duration {
 	if m.classic != nil {
 		return m.classic.session
 	}
-	return g.cfg.ConsumerSession
+	return cmp.Or(g.configured("consumer.session.timeout.ms"), g.cfg.ConsumerSession)
+}
+
+// configuredCatalog is a Catalog that also has the configs of groups. A config that is not set is 0.
+type configuredCatalog interface {
+	GroupConfig(group, name string) int64
+}
+
+// configured returns one of the group's configs in milliseconds, or 0. It is read at each use, so a change needs no rebalance.
+func (g *ConsumerGroup) configured(name string) time.Duration {
+	if c, ok := g.topics.(configuredCatalog); ok {
+		return time.Duration(c.GroupConfig(g.id, name)) * time.Millisecond
+	}
+	return 0
 }
 
 func (g *ConsumerGroup) keepAlive(now int64, m *consumerMember) {

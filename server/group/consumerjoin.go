@@ -25,7 +25,8 @@ func (g *ConsumerGroup) onConsumerHeartbeat(now int64, e *ConsumerHeartbeat) {
 	bump := m.update(e)
 	bump = g.updateView(m, e.View) || bump
 	g.progress(now, m, e, bump)
-	r := Reply{Token: e.Token, MemberID: m.id, Generation: m.epoch, Beat: &Beat{Every: g.cfg.ConsumerHeartbeat}}
+	every := cmp.Or(g.configured("consumer.heartbeat.interval.ms"), g.cfg.ConsumerHeartbeat)
+	r := Reply{Token: e.Token, MemberID: m.id, Generation: m.epoch, Beat: &Beat{Every: every}}
 	if e.full() || !samePartitions(before, m.assigned) {
 		r.Beat.Told, r.Beat.Assigned = true, partitionsOf(m.assigned)
 	}

@@ -114,6 +114,12 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 		added = deadHeaders.Escape(added)
 	}
 	headers = append(headers, added...)
+	if p.queue.Settings.omitsRecords() {
+		r.Key, r.Value, headers = nil, nil, append(added, record.HeaderKV{Key: deadOmittedHeader, Value: []byte("true")})
+	}
+	if p.queue.Settings.hasKafkaLetters() {
+		headers = append(headers, p.kafkaHeaders(r.Offset, letter)...)
+	}
 	// The key has no BodyHash, because another leader may repeat the letter with another reason. The
 	// timestamp distinguishes records that had the same offset before and after an unclean election.
 	key := fmt.Sprintf("dead-%x-%x-%d-%d-%d-%d-%d",
@@ -247,7 +253,8 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	if r, err = p.decode(letter); err != nil || !isLetterOf(&r, p.id.Queue, p.jobID(it.Offset)) {
 		return r, false, err
 	}
-	return restoreLetter(r, it.Offset, it.HasKey), true, nil
+	r, found = restoreLetter(r, it.Offset, it.HasKey)
+	return r, found, nil
 }
 
 // isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.
@@ -263,14 +270,19 @@ func isLetterOf(r *record.Record, queue string, id JobID) bool {
 	return true
 }
 
-// restoreLetter turns a dead letter back into its record.
-func restoreLetter(r record.Record, offset int64, hasKey bool) record.Record {
-	r.Offset = offset
-	r.Headers = slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool { return strings.HasPrefix(h.Key, deadHeaderPrefix) })
+// restoreLetter turns a dead letter back into its record. It returns false if the letter has no copy of the record.
+func restoreLetter(r record.Record, offset int64, hasKey bool) (_ record.Record, copied bool) {
+	r.Offset, copied = offset, true
+	added := false // the record's own headers come first
+	r.Headers = slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool {
+		own := strings.HasPrefix(h.Key, deadHeaderPrefix)
+		added, copied = added || own, copied && h.Key != deadOmittedHeader
+		return own || added && strings.HasPrefix(h.Key, kafkaHeaderPrefix)
+	})
 	if !hasKey {
 		r.Key = nil
 	}
-	return r
+	return r, copied
 }
 
 func letterLogGone(err error) bool {

@@ -49,7 +49,7 @@ func (r *deadReader) load(ctx context.Context, job *DeadJob, topicID server.Topi
 		}
 		if hasLetter {
 			if reason = job.completeFrom(&letter); !found {
-				rec, found = restoreLetter(letter, job.Offset, state.HasKey), true
+				rec, found = restoreLetter(letter, job.Offset, state.HasKey)
 			}
 		}
 	}

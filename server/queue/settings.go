@@ -31,7 +31,7 @@ type Settings struct {
 	WhereOwner *Owner     `json:"where_owner,omitempty"`
 	RateLimit  *RateLimit `json:"rate_limit,omitempty"`
 	Push       *Push      `json:"push,omitempty"`
-	// KafkaConfigs are the share.* configs that were set and have no field above.
+	// KafkaConfigs are the configs of a share group that were set, as the client wrote them.
 	KafkaConfigs map[string]string `json:"kafka_configs,omitempty"`
 }
 

@@ -166,6 +166,8 @@ func (r *RateLimit) check() error {
 // newestSetting names the setting in use that needs the latest format, or returns "".
 func (s *Settings) newestSetting() (name string, needs format.Feature) {
 	switch {
+	case format.HasDeadLetterConfigs(s.KafkaConfigs):
+		return "errors.deadletterqueue.*", format.GroupConfigs
 	case s.Timeout != 0:
 		return "timeout_ms", format.JobLimits
 	case s.MaxAge != 0:

@@ -30,7 +30,7 @@ func (k Kind) String() string {
 // taken out.
 func (k Kind) IsList() bool { return k == KindList || k == KindPlaces }
 
-// MaxMessageBytes bounds max.message.bytes: a batch is held in memory while
+// MaxMessageBytes limits the effect of max.message.bytes: a batch is held in memory while
 // it is checked, synced and replicated.
 const MaxMessageBytes = 64 << 20
 
@@ -127,6 +127,10 @@ var definitions = []definition{
 		doc: "How long a compacted topic keeps tombstones.",
 	},
 	{
+		name: "errors.deadletterqueue.group.enable", kind: KindBool, value: "false", idle: true, since: 9,
+		doc: "Without effect: a share group can send dead letters to any topic that the user who chooses it may write to.",
+	},
+	{
 		name: "file.delete.delay.ms", node: "log.segment.delete.delay.ms", value: "60000", max: math.MaxInt64, idle: true,
 		doc: "Without effect: a file is deleted as soon as it has no readers.",
 	},
@@ -163,8 +167,12 @@ var definitions = []definition{
 		doc: "The maximum time that a record stays uncompacted; must be at least min.compaction.lag.ms.",
 	},
 	{
-		name: "max.message.bytes", node: "message.max.bytes", kind: KindSmall, value: "1048588", min: 1, max: MaxMessageBytes,
-		doc: "The maximum size of a record batch as stored, after compression.",
+		name: "max.decompressed.message.bytes", kind: KindSmall, value: "2147483639", min: 1, max: 2147483639, idle: true, since: 9,
+		doc: "Without effect: a node has one limit for the decompressed size of the batches of all topics.",
+	},
+	{
+		name: "max.message.bytes", node: "message.max.bytes", kind: KindSmall, value: "1048588", min: 1, max: math.MaxInt32,
+		doc: "The maximum size of a record batch as stored, after compression; values above 64 MiB act as 64 MiB.",
 	},
 	{
 		name: "message.timestamp.after.max.ms", node: "log.message.timestamp.after.max.ms", value: "3600000", max: math.MaxInt64,
@@ -191,11 +199,19 @@ var definitions = []definition{
 	{
 		name: "min.insync.replicas", node: "min.insync.replicas", kind: KindSmall, value: "", min: 1, max: math.MaxInt16,
 		doc: "The minimum number of in-sync replicas that must sync a record before an acks=all write is acknowledged; " +
-			"the default is 2 for a partition with 3 or more replicas, otherwise 1.",
+			"the default is 2 for a partition with 3 or more replicas, otherwise 1, and a value above the number of replicas acts as that number.",
 	},
 	{
 		name: "preallocate", node: "log.preallocate", kind: KindBool, value: "false",
 		doc: "Any value is accepted: the node decides when to preallocate.",
+	},
+	{
+		name: "remote.copy.lag.bytes", value: "-1", min: -1, max: math.MaxInt64, idle: true, since: 9,
+		doc: "Without effect: uploads are not delayed, because the continuous backup uses them too.",
+	},
+	{
+		name: "remote.copy.lag.ms", value: "0", min: -1, max: math.MaxInt64, idle: true, since: 9,
+		doc: "Without effect: uploads are not delayed, because the continuous backup uses them too.",
 	},
 	{
 		name: "remote.log.copy.disable", kind: KindBool, value: "false",
@@ -234,8 +250,8 @@ var definitions = []definition{
 		doc: "The age at which a segment is closed and a new one is started.",
 	},
 	{
-		name: "unclean.leader.election.enable", node: "unclean.leader.election.enable", kind: KindBool, value: "false", words: []string{"false"},
-		doc: "Must be false: a replica outside the ISR is never elected automatically.",
+		name: "unclean.leader.election.enable", node: "unclean.leader.election.enable", kind: KindBool, value: "false",
+		doc: "Acts as false, whatever is set: a replica outside the ISR is never elected automatically.",
 	},
 }
 
@@ -263,7 +279,7 @@ type Values struct {
 	Compression string
 	// GzipLevel, LZ4Level and ZstdLevel are compression levels, numbered as in Kafka.
 	GzipLevel, LZ4Level, ZstdLevel int
-	// MinInsyncReplicas is min.insync.replicas.
+	// MinInsyncReplicas is min.insync.replicas, which may exceed the replication factor.
 	MinInsyncReplicas int32
 	// DeleteRetention is how long a compacted topic keeps tombstones.
 	DeleteRetention time.Duration
@@ -293,7 +309,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		RetentionBytes:    p.int64("retention.bytes"),
 		SegmentBytes:      min(p.int64("segment.bytes"), maxSegmentBytes),
 		SegmentAge:        p.millis("segment.ms"),
-		MaxMessageBytes:   int(p.int64("max.message.bytes")),
+		MaxMessageBytes:   int(min(p.int64("max.message.bytes"), MaxMessageBytes)),
 		LogAppendTime:     p.text("message.timestamp.type") == "LogAppendTime",
 		TimestampBefore:   p.millis("message.timestamp.before.max.ms"),
 		TimestampAfter:    p.millis("message.timestamp.after.max.ms"),

@@ -37,8 +37,8 @@ func TestRejectedValuesNameAnEquivalent(t *testing.T) {
 		// These have no valid equivalent.
 		"retention.bytes=7d": "", "retention.bytes=1,5GB": "", "retention.bytes=1e99": "", "retention.bytes=1e999999999": "",
 		"retention.ms=1GB": "", "retention.ms=0.1ms": "", "retention.ms=1.5": "", "retention.ms=1 2": "", "retention.ms=-1d": "",
-		"retention.ms=": "", "segment.ms=forever": "", "segment.bytes=1KiB": "", "max.message.bytes=1GB": "",
-		"min.insync.replicas=2k": "", "unclean.leader.election.enable=yes": "", "compression.type=gzip,lz4": "",
+		"retention.ms=": "", "segment.ms=forever": "", "segment.bytes=1KiB": "", "max.message.bytes=3GB": "",
+		"min.insync.replicas=2k": "", "compression.type=gzip,lz4": "",
 	} {
 		name, value, _ := strings.Cut(setting, "=")
 		err := CheckOne(name, value)

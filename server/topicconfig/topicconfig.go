@@ -7,9 +7,9 @@
 // fails only on a value from a newer release.
 //
 // Some Kafka configs have a fixed value here: every record is synced before it is
-// acknowledged, and only an operator can request an unclean leader election. Such a
-// config is accepted if Chronik satisfies it anyway (flush.messages, preallocate, …),
-// and otherwise rejected with a reason (unclean.leader.election.enable=true). Configs for
+// acknowledged, and only an operator can request an unclean leader election. Applications
+// declare their topics with such configs, so any value is stored, and the broker describes
+// the one in effect. So it is with a min.insync.replicas above the replication factor. Configs for
 // Kafka features without a counterpart (index files, lists of throttled replicas) are
 // stored and shown but have no effect, because tools that copy topics or move replicas
 // set them. Their Entry says so.
@@ -48,7 +48,7 @@ type Entry struct {
 }
 
 // Check judges configs before they are stored. replicas is the topic's
-// replication factor, which bounds min.insync.replicas. Names are judged in
+// replication factor, on which a default depends. Names are judged in
 // order, so that the same request gets the same error.
 func Check(configs map[string]string, replicas int32) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -92,10 +92,6 @@ func Change(stored map[string]string, changes map[string]*string, replicas int32
 // newer release, counts as its default.
 func checkTogether(configs map[string]string, replicas int32) error {
 	v, _ := Parse(configs, replicas)
-	if replicas > 0 && v.MinInsyncReplicas > replicas {
-		return fmt.Errorf("%w: min.insync.replicas=%d exceeds the replication factor %d",
-			ErrInvalid, v.MinInsyncReplicas, replicas)
-	}
 	if v.MinCompactionLag > v.MaxCompactionLag {
 		return fmt.Errorf("%w: min.compaction.lag.ms=%d exceeds max.compaction.lag.ms=%d",
 			ErrInvalid, v.MinCompactionLag.Milliseconds(), v.MaxCompactionLag.Milliseconds())

@@ -77,15 +77,15 @@ func TestCheck(t *testing.T) {
 		{"message.timestamp.type", "LogAppendTime", ""},
 		{"message.timestamp.type", "logappendtime", "expected CreateTime"},
 		{"max.message.bytes", "67108864", ""},
-		{"max.message.bytes", "67108865", "bytes, from 1 to 67108864"},
+		{"max.message.bytes", "2147483648", "bytes, from 1 to 2147483647"},
 		{"segment.bytes", "1", "bytes, from 65536"},
 		{"min.cleanable.dirty.ratio", "NaN", "from 0 to 1"},
 		{"min.cleanable.dirty.ratio", "1", ""},
 		{"min.insync.replicas", "0", "from 1"},
-		{"min.insync.replicas", "4", "exceeds the replication factor 3"},
+		{"min.insync.replicas", "4", ""},
 		{"min.insync.replicas", "3", ""},
 		{"unclean.leader.election.enable", "false", ""},
-		{"unclean.leader.election.enable", "true", "never elected"},
+		{"unclean.leader.election.enable", "true", ""},
 		{"flush.messages", "1", ""},
 		{"preallocate", "true", ""},
 		{"preallocate", "yes", "expected false or true"},
@@ -131,13 +131,14 @@ func TestRangesAreKafkas(t *testing.T) {
 		{name: "local.retention.bytes", least: -2, most: long},
 		{name: "local.retention.ms", least: -2, most: long},
 		{name: "max.compaction.lag.ms", least: 1, most: long},
-		{name: "max.message.bytes", least: 0, most: whole, own: [2]int64{1, MaxMessageBytes},
-			why: "0 would refuse every record; batches are held in memory"},
+		{name: "max.message.bytes", least: 0, most: whole, own: [2]int64{1, whole}, why: "0 would reject every record"},
+		{name: "max.decompressed.message.bytes", least: 1, most: whole - 8},
+		{name: "remote.copy.lag.bytes", least: -1, most: long},
+		{name: "remote.copy.lag.ms", least: -1, most: long},
 		{name: "message.timestamp.after.max.ms", least: 0, most: long},
 		{name: "message.timestamp.before.max.ms", least: 0, most: long},
 		{name: "min.compaction.lag.ms", least: 0, most: long},
-		{name: "min.insync.replicas", least: 1, most: whole, own: [2]int64{1, 3},
-			why: "more than there are replicas would refuse every record"},
+		{name: "min.insync.replicas", least: 1, most: whole, own: [2]int64{1, math.MaxInt16}, why: "a replication factor has 16 bits"},
 		{name: "retention.bytes", least: math.MinInt64, most: long},
 		{name: "retention.ms", least: -1, most: long},
 		{name: "segment.bytes", least: 1 << 20, most: whole, own: [2]int64{64 << 10, whole},
@@ -171,8 +172,8 @@ func TestRangesAreKafkas(t *testing.T) {
 			covered++
 		}
 	}
-	if covered != 22 {
-		t.Errorf("the table has %d numbers, 22 are covered", covered)
+	if covered != 25 {
+		t.Errorf("the table has %d numbers, 25 are covered", covered)
 	}
 }
 
@@ -225,7 +226,8 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex)                 // Chronik's own
 	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
-		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms`)
+		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms
+		errors.deadletterqueue.group.enable max.decompressed.message.bytes remote.copy.lag.bytes remote.copy.lag.ms`)
 	if len(effective)+len(idle) != len(definitions) {
 		t.Errorf("%d and %d of %d", len(effective), len(idle), len(definitions))
 	}
@@ -261,7 +263,7 @@ func TestChange(t *testing.T) {
 		{map[string]*string{"from.the.future": text("2")}, nil},
 		{map[string]*string{"retention.ms": text("later")}, nil},
 		{map[string]*string{"retention.msec": nil}, nil},
-		{map[string]*string{"min.insync.replicas": text("2")}, nil},
+		{map[string]*string{"min.insync.replicas": text("0")}, nil},
 	} {
 		got, err := Change(stored, tt.changes, 1)
 		if (err != nil) != (tt.want == nil) || err != nil && !errors.Is(err, ErrInvalid) || !maps.Equal(got, tt.want) && err == nil {

@@ -338,6 +338,27 @@ func (j *kafkaBroker) CheckConfigChanges(ctx context.Context, changes map[string
 	return nil
 }
 
+func (j *kafkaBroker) GroupConfigs(group string) map[string]string {
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.GroupConfigs(group)
+	}
+	return nil
+}
+
+func (j *kafkaBroker) ConfiguredGroups() []string {
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.ConfiguredGroups()
+	}
+	return nil
+}
+
+func (j *kafkaBroker) AlterGroupConfigs(ctx context.Context, group string, validateOnly bool, change func(map[string]string) error) error {
+	if b, ok := j.Broker.(*server.Broker); ok {
+		return b.AlterGroupConfigs(ctx, group, validateOnly, change)
+	}
+	return server.ErrInvalidConfig
+}
+
 func (j *kafkaLogs) RemoteOffsets(topic string, p int32) (localStart, remoteEnd int64, err error) {
 	j.book.touch(context.Background(), "Logs.RemoteOffsets", topic)
 	if l, ok := j.Logs.(interface {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -50,7 +51,8 @@ func planConfigs(topic string, from map[string]source.Config, overrides map[stri
 		if overridden && loosest[name] != "" && tighter(override, c.Value) {
 			plan.skipped = append(plan.skipped, name+"="+c.Value)
 		}
-		switch usable := topicconfig.CheckOne(name, c.Value) == nil && !neverCopied(name) && (hasStore || !tiering(name)); {
+		valid := topicconfig.CheckOne(name, c.Value) == nil && !format.IsCapped(name, c.Value, 0)
+		switch usable := valid && !neverCopied(name) && (hasStore || !tiering(name)); {
 		case usable && (c.Set || alwaysCopied(name) || c.Value != defaults[name]):
 			plan.values[name] = c.Value
 		case !usable && !overridden && name != topicconfig.Mirror && (c.Set || topicconfig.Known(name) && alwaysCopied(name) || name == "min.insync.replicas"):

@@ -214,7 +214,11 @@ func (a *Admin) checkNodeConfig(ctx context.Context, name, value string) error {
 		return err
 	}
 	config := topicconfig.Default(name)
-	if config != "" && !a.meta.AgreedOn(max(format.NodeDefaults, format.Feature(topicconfig.Since(config)))) {
+	needed := max(format.NodeDefaults, format.Feature(topicconfig.Since(config)))
+	if format.IsCapped(config, value, 0) {
+		needed = format.CappedConfigs
+	}
+	if config != "" && !a.meta.AgreedOn(needed) {
 		return fmt.Errorf("%w: %s: nodes of an older release would ignore this config; %s", domain.ErrInvalidConfig, name, a.meta.ExplainUpgrade(ctx))
 	}
 	return nil

@@ -73,8 +73,9 @@ func (a *Admin) checkTarget(e *hosted.TopicEntry, p *hosted.PartitionEntry, repl
 			return fmt.Errorf("%w: node %d is down and cannot replicate the partition", domain.ErrNodeState, id)
 		}
 	}
-	if _, err := topicconfig.Change(e.Topic.Configs, nil, int32(len(replicas))); err != nil {
-		return fmt.Errorf("%w: %w", domain.ErrInvalidReplication, err)
+	if _, set := e.Topic.Configs["min.insync.replicas"]; set && len(replicas) < a.replicas.MinISR(e, p.State()) {
+		return fmt.Errorf("%w: %w: min.insync.replicas=%d exceeds the replication factor %d",
+			domain.ErrInvalidReplication, topicconfig.ErrInvalid, e.Values.MinInsyncReplicas, len(replicas))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -32,9 +33,28 @@ func (h *Replicas) DescribeConfigs(t domain.Topic) []domain.ConfigEntry {
 				e.Value = value
 			}
 		}
-		list[i] = domain.ConfigEntry{Name: e.Name, Value: e.Value, Default: e.Default, IsDefault: !e.Set}
+		list[i] = domain.ConfigEntry{Name: e.Name, Value: h.inEffect(t, e.Name, e.Value), Default: e.Default, IsDefault: !e.Set}
 	}
 	return list
+}
+
+// inEffect lowers a config's value to what the topic provides. For min.insync.replicas, its weakest partition counts.
+func (h *Replicas) inEffect(t domain.Topic, name, value string) string {
+	replicas := int(t.ReplicationFactor)
+	if e := h.cache.TopicByID(t.ID); e != nil && name == "min.insync.replicas" {
+		for _, p := range e.Partitions {
+			replicas = min(replicas, settledReplicas(p.State()))
+		}
+	}
+	switch {
+	case !format.IsCapped(name, value, replicas):
+		return value
+	case name == "min.insync.replicas":
+		return strconv.Itoa(replicas)
+	case name == "max.message.bytes":
+		return strconv.Itoa(min(topicconfig.MaxMessageBytes, h.store.MaxBatchBytes()))
+	}
+	return "false" // unclean.leader.election.enable
 }
 
 // TopicLimits returns the limits for a topic's records and batches.

@@ -72,10 +72,19 @@ func (a *Admin) checkTiering(before, after map[string]string, internal bool) err
 
 // CheckConfigsAllowed rejects topic configs that some node could not read.
 func (a *Admin) CheckConfigsAllowed(ctx context.Context, configs map[string]string) error {
+	return a.checkConfigsAllowed(ctx, configs, 0)
+}
+
+// checkConfigsAllowed is CheckConfigsAllowed for a topic whose replication factor is known.
+func (a *Admin) checkConfigsAllowed(ctx context.Context, configs map[string]string, replicas int) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		needed := max(format.KafkaConfigs, format.Feature(topicconfig.Since(name)))
 		if name == topicconfig.RemoteStorage && configs[name] == "true" {
 			needed = format.TieredStorage
+		}
+		if format.IsCapped(name, configs[name], replicas) && !a.meta.AwaitAllowed(ctx, format.CappedConfigs) {
+			return fmt.Errorf("%w: %s=%.128q is more than the topic can provide: lower it, or to declare it anyway, %s",
+				domain.ErrInvalidConfig, name, configs[name], a.meta.ExplainUpgrade(ctx))
 		}
 		if (needed == format.TieredStorage || format.NeedsKafkaConfigs(name, configs[name])) && !a.meta.AwaitAllowed(ctx, needed) {
 			return fmt.Errorf("%w: %s=%.128q: %s", domain.ErrInvalidConfig, name, configs[name], a.meta.ExplainUpgrade(ctx))

@@ -131,7 +131,7 @@ func (a *Admin) createTopic(ctx context.Context, id domain.TopicID, spec domain.
 	if err := cmp.Or(a.checkMirrorConfig(spec.Configs), topicconfig.Check(spec.Configs, rf), a.checkTiering(nil, spec.Configs, internal)); err != nil {
 		return domain.Topic{}, err
 	}
-	if err := a.CheckConfigsAllowed(ctx, spec.Configs); err != nil {
+	if err := a.checkConfigsAllowed(ctx, spec.Configs, int(rf)); err != nil {
 		return domain.Topic{}, err
 	}
 	cmd := &meta.CreateTopic{
@@ -225,7 +225,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	cmd := metalog.AlterConfig(e.Topic.ID, configs)
-	if err := a.CheckConfigsAllowed(ctx, cmd.Set); err != nil {
+	if err := a.checkConfigsAllowed(ctx, cmd.Set, int(e.Topic.ReplicationFactor)); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	values, _ := topicconfig.Parse(next, int32(e.Topic.ReplicationFactor)) // fails only for a newer release's values

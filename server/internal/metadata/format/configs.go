@@ -77,3 +77,27 @@ func NeedsKafkaConfigs(name, value string) bool {
 	}
 	return true
 }
+
+// IsCapped reports whether a topic config asks for more than a topic with that many replicas provides, so that
+// another value is in effect. With 0 replicas, min.insync.replicas is not considered.
+func IsCapped(name, value string, replicas int) bool {
+	n, _ := strconv.Atoi(value) // used only for integer configs
+	switch name {
+	case "max.message.bytes":
+		return n > 64<<20
+	case "min.insync.replicas":
+		return replicas > 0 && n > replicas
+	}
+	return name == "unclean.leader.election.enable" && value == "true"
+}
+
+// The configs of a share group that select Kafka's form of dead letters (KIP-1191).
+const (
+	DeadLetterTopicConfig = "errors.deadletterqueue.topic.name"
+	DeadLetterCopyConfig  = "errors.deadletterqueue.copy.record.enable"
+)
+
+// HasDeadLetterConfigs reports whether the Kafka configs of a queue need GroupConfigs.
+func HasDeadLetterConfigs(configs map[string]string) bool {
+	return configs[DeadLetterTopicConfig] != "" || configs[DeadLetterCopyConfig] != ""
+}

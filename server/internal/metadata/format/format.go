@@ -133,6 +133,12 @@ const (
 	Standbys Feature = meta.StandbyVersion
 	// StoredLocks are the pages with locks in the delivery state, which an older leader would delete.
 	StoredLocks Feature = 9
+	// CappedConfigs are the topic configs for which IsCapped is true. An older node would describe a value that is not
+	// in effect or use the default, and could neither alter nor restore the topic.
+	CappedConfigs Feature = 9
+	// GroupConfigs are the entries with the configs of consumer groups, and the errors.deadletterqueue configs of a queue. An
+	// older node would expire offsets too early, and copy records into dead letters that must not have them.
+	GroupConfigs Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -31,6 +31,8 @@ const (
 	Takeovers      = "takeovers"       // the ends of the partitions at each promotion of a standby; see package topicmeta
 	SourceSecret   = "source-secret"   // one entry of the same name, with the source's meta.ClusterInfo.Secret
 	StandbyMark    = "standby-mark"    // one empty entry of the same name; see feed.Cursor
+	// GroupConfigs has an entry for each consumer group id with configs: a JSON object with their names and values as strings.
+	GroupConfigs = "group-configs"
 	// Listeners has an entry for each node with listener names, TLS or push. They are not
 	// part of the registration, which older releases must be able to decode.
 	Listeners = "listeners"
@@ -117,6 +119,7 @@ var table = []Space{
 	{
 		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
 		Additions: []Need{
+			{format.GroupConfigs, "share groups with errors.deadletterqueue configs", hasDeadLetterConfigs},
 			{format.JobLimits, "queues with timeout_ms or max_age_ms", hasField("settings.timeout", "settings.max_age")},
 			{format.WebhookContentType, "queues with push.content_type", hasField("settings.push.content_type")},
 			{
@@ -142,6 +145,7 @@ var table = []Space{
 	},
 	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied},
 	{Name: MirrorACLs, Format: format.Mirrors, Contents: "mirrors", Restore: Overwrite, Standby: NotCopied},
+	{Name: GroupConfigs, Format: format.GroupConfigs, Contents: "configs of consumer groups", Restore: Overwrite},
 	{Name: Takeovers, Format: format.Standbys, Contents: "promotions of standbys", Restore: Overwrite},
 	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
 	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules, Standby: AfterRecords},

@@ -38,6 +38,12 @@ func isSet(value any, path []string) bool {
 	return false
 }
 
+func hasDeadLetterConfigs(_ string, value []byte) bool {
+	return format.HasDeadLetterConfigs(settingsOf[struct {
+		Configs map[string]string `json:"kafka_configs"`
+	}](value).Configs)
+}
+
 func queueDestination(name string, value []byte) []byte {
 	return []byte(name + "\x00" + settingsOf[struct{ Push struct{ URL string } }](value).Push.URL)
 }
