@@ -104,7 +104,25 @@ func (b *Broker) appendTo(ctx context.Context, e *hosted.TopicEntry, part *hoste
 			return nil, err
 		}
 	}
-	return b.send(ctx, e, part, r)
+	return b.send(ctx, e, part, withBaggage(ctx, r, e.Limits.MaxMessageBytes))
+}
+
+// withBaggage adds the request's baggage to the records of r, unless that leaves no room for their trace context.
+// The node that receives the request does this, because a forwarded append has only the trace context.
+func withBaggage(ctx context.Context, r partition.RecordAppend, limit int) partition.RecordAppend {
+	const traceRoom = 128
+	if telemetry.InjectBaggage(ctx, nil) == nil {
+		return r
+	}
+	with := r
+	with.Headers, with.Next = telemetry.InjectBaggage(ctx, r.Headers), slices.Clone(r.Next)
+	for i := range with.Next {
+		with.Next[i].Headers = telemetry.InjectBaggage(ctx, r.Next[i].Headers)
+	}
+	if with.Size()+traceRoom*int(r.Count()) > limit {
+		return r
+	}
+	return with
 }
 
 // AppendInternal appends a record to partition 0 of a topic of the broker's own,

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -128,10 +129,13 @@ func (rm *routeMetrics) status(status int) prometheus.Counter {
 
 // trace begins the request's span, or, while tracing is off, keeps the context
 // that the client sent so that records and problems can carry it. A request
-// without either costs one look into the header; one that is not sampled and
+// without either costs two looks into the header; one that is not sampled and
 // brought no context costs the sampler's decision beside, and goes on as if
 // tracing were off: nobody could look up its trace.
 func (rt *Route) trace(resp *Response, r *http.Request) *http.Request {
+	if baggage := r.Header["Baggage"]; baggage != nil {
+		r = r.WithContext(telemetry.WithBaggage(r.Context(), strings.Join(baggage, ",")))
+	}
 	ctx := r.Context()
 	parent := len(r.Header["Traceparent"]) == 1 // of several, none is to be believed
 	if parent {
@@ -226,6 +230,8 @@ func endSpan(resp *Response, r *http.Request, status int) {
 		case resp.err == nil:
 		case status == statusLeft:
 			telemetry.Failed(resp.span, context.Canceled)
+		case status < http.StatusInternalServerError: // trace viewers show a span with an exception as failed
+			resp.span.AddEvent("rejected", trace.WithAttributes(attribute.String("chronik.reason", resp.err.Error())))
 		default:
 			resp.span.RecordError(resp.err)
 		}

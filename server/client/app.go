@@ -127,7 +127,7 @@ func (a *App) write(ctx context.Context, topic string, header http.Header, metho
 	if err != nil && unknown {
 		err = withUnknownOutcome(err)
 	}
-	endSpan(span, err)
+	endWriteSpan(span, err)
 	return err
 }
 

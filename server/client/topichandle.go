@@ -154,7 +154,7 @@ func (t *TopicHandle) writeBatch(ctx context.Context, b Batch, o ProduceOptions)
 		results[i] = WriteResult{e.message.placed, e.message.err}
 	}
 	err = batchError(t.name, entries)
-	endSpan(span, err)
+	endWriteSpan(span, err)
 	return results, err
 }
 

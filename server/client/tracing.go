@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -19,6 +20,9 @@ import (
 
 // maxLinks is OpenTelemetry's default limit for a span.
 const maxLinks = 128
+
+// maxBaggageBytes is how much baggage a node stores in a record.
+const maxBaggageBytes = 1024
 
 // tracer creates spans by OpenTelemetry's messaging conventions. The zero value is off.
 // It always propagates in the W3C format, because the nodes read no other.
@@ -65,10 +69,39 @@ func (t tracer) startSend(ctx context.Context, topic string, links ...trace.Link
 func setTraceHeaders(ctx context.Context, header http.Header) {
 	if traced, _ := ctx.Value(sendKey{}).(bool); traced {
 		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(header))
+		if text := baggageText(ctx); text != "" && header.Get("Baggage") == "" {
+			header.Set("Baggage", text)
+		}
 	}
 }
 
-// startCreate puts the caller's trace context into a record, unless it has one, and returns the record's context.
+// baggageText returns the entries of the caller's baggage that fit into a record, in the W3C format.
+func baggageText(ctx context.Context) (text string) {
+	members := baggage.FromContext(ctx).Members()
+	slices.SortFunc(members, func(a, b baggage.Member) int { return strings.Compare(a.Key(), b.Key()) })
+	for _, m := range members {
+		if longer := strings.Trim(text+","+m.String(), ","); len(longer) <= maxBaggageBytes {
+			text = longer
+		}
+	}
+	return text
+}
+
+// withRecordBaggage adds a record's baggage to that of the worker.
+func withRecordBaggage(ctx context.Context, headers []Header) context.Context {
+	text := headerValue(headers, "baggage")
+	if text == "" {
+		return ctx
+	}
+	all := baggage.FromContext(ctx)
+	own, _ := baggage.Parse(text) // malformed baggage is ignored
+	for _, m := range own.Members() {
+		all, _ = all.SetMember(m) // a parsed member is valid
+	}
+	return baggage.ContextWithBaggage(ctx, all)
+}
+
+// startCreate puts the caller's trace context and baggage into a record, unless it has its own, and returns the record's context.
 func (t tracer) startCreate(ctx context.Context, topic string, r *OutRecord) (trace.SpanContext, trace.Span) {
 	var span trace.Span = noop.Span{}
 	switch parent := trace.SpanFromContext(ctx); {
@@ -76,14 +109,15 @@ func (t tracer) startCreate(ctx context.Context, topic string, r *OutRecord) (tr
 		return trace.SpanContext{}, span
 	case slices.ContainsFunc(r.Headers, named("traceparent")):
 		return contextOf(r.Headers), span
-	case !parent.SpanContext().IsValid():
-		return trace.SpanContext{}, span
 	case parent.IsRecording():
 		ctx, span = t.start(ctx, trace.SpanKindProducer, "create", topic)
 	}
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
-	for _, name := range (propagation.TraceContext{}).Fields() {
+	if !slices.ContainsFunc(r.Headers, named("baggage")) {
+		carrier["baggage"] = baggageText(ctx)
+	}
+	for _, name := range []string{"traceparent", "tracestate", "baggage"} {
 		if value := carrier[name]; value != "" {
 			r.Headers = append(r.Headers, Header{name, []byte(value)})
 		}
@@ -103,6 +137,7 @@ func (t tracer) startBatch(ctx context.Context, topic string, batch []*Pending) 
 			}
 		}
 	}
+	ctx = baggage.ContextWithoutBaggage(ctx) // each record has that of its own caller
 	ctx, span := t.startSend(trace.ContextWithSpanContext(ctx, parent), topic, links...)
 	span.SetAttributes(attribute.Int("messaging.batch.message_count", len(batch)))
 	for _, p := range batch {
@@ -116,6 +151,7 @@ func (t tracer) startProcess(ctx context.Context, group string, r *Record, deliv
 	if t.spans == nil {
 		return ctx, noop.Span{}
 	}
+	ctx = withRecordBaggage(ctx, r.Headers)
 	ctx, span := t.start(trace.ContextWithSpanContext(ctx, contextOf(r.Headers)), trace.SpanKindConsumer, "process", r.Topic)
 	if span.IsRecording() {
 		span.SetAttributes(
@@ -157,6 +193,15 @@ func endJobSpan(span trace.Span, r *JobResult, options ...trace.SpanEndOption) {
 		span.SetAttributes(attribute.String("exception.stacktrace", r.traceback))
 	}
 	endSpan(span, r.Err, options...)
+}
+
+// endWriteSpan does not count a failed condition as an error, because the caller has asked for that outcome.
+func endWriteSpan(span trace.Span, err error) {
+	if p, ok := errors.AsType[*Problem](err); ok && p != nil && p.Status == http.StatusPreconditionFailed {
+		span.SetAttributes(attribute.String("chronik.outcome", p.Code))
+		err = nil
+	}
+	endSpan(span, err)
 }
 
 func endSpan(span trace.Span, err error, options ...trace.SpanEndOption) {

@@ -3,11 +3,14 @@ package client
 import (
 	"context"
 	"io"
+	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -87,6 +90,38 @@ func TestHandlersContinueTheRecordsTrace(t *testing.T) {
 		if s.Name() != "process "+topic.name || got.AsString() != outcome ||
 			(s.Status().Code == codes.Error) != failed || attributes.HasValue("error.type") != failed {
 			t.Errorf("span %d: %s %v %v", i, s.Name(), s.Status(), s.Attributes())
+		}
+	}
+}
+
+func TestBaggageOfEveryWritePathReachesTheHandler(t *testing.T) {
+	topic, _, _ := tracedTopic(t, false)
+	paths, large := writePaths(topic), strings.Repeat("x", maxBaggageBytes)
+	for name, write := range paths {
+		sent, err := baggage.Parse("large=" + large + ",path=" + url.PathEscape(name))
+		check(t, err)
+		check(t, write(baggage.ContextWithBaggage(t.Context(), sent), Message{Value: name}))
+	}
+	own, _ := baggage.Parse("worker=w")
+	options := WorkOptions{Topics: []string{topic.name}, UntilEmpty: true, Concurrency: 1}
+	check(t, topic.app.Queue(topic.name).Work(baggage.ContextWithBaggage(t.Context(), own), options, func(ctx context.Context, _ *Delivery) error {
+		if got := baggage.FromContext(ctx); got.Len() == 2 && got.Member("worker").Value() == "w" {
+			delete(paths, got.Member("path").Value())
+		}
+		return nil
+	}))
+	for name := range paths {
+		t.Errorf("the baggage of %s is missing", name)
+	}
+}
+
+func TestFailedConditionIsNoErrorOfTheWriteSpan(t *testing.T) {
+	topic, spans, _ := tracedTopic(t, false)
+	for i, status := range []int{412, 403} {
+		_, span := topic.app.tracer.startSend(t.Context(), topic.name)
+		endWriteSpan(span, &Problem{Status: status, Code: "code"})
+		if got := spans.Ended()[i].Status(); (got.Code == codes.Error) != (status == 403) {
+			t.Errorf("%d: %v", status, got)
 		}
 	}
 }

@@ -3,9 +3,13 @@ package telemetry
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // StartForward begins the span of a request that is handed on to the node that
@@ -52,14 +56,26 @@ func ending(span trace.Span) func(error) {
 }
 
 // Failed tells a span how its work went. That nobody waits for it any more, for
-// a client may leave whenever it likes, is an event and no error.
+// a client may leave whenever it likes, is an event and no error. So is a rejection of the client's request.
 func Failed(span trace.Span, err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, context.Canceled):
 		span.AddEvent(eventCanceled)
+	case isRejection(err):
+		span.AddEvent(eventRejected, trace.WithAttributes(attrReason.String(err.Error())))
 	default:
 		span.RecordError(err)
 		span.SetStatus(codes.Error, err.Error())
 	}
+}
+
+// isRejection reports whether a healthy node gives this response to what the client asked for, such as a failed condition.
+func isRejection(err error) bool {
+	return slices.ContainsFunc([]error{
+		partition.ErrOffsetConflict, partition.ErrKeyPrecondition, partition.ErrFenced, partition.ErrSequenceGap,
+		partition.ErrDuplicateSequence, partition.ErrStaleEpoch, partition.ErrIdempotencyMismatch, partition.ErrInTransaction,
+		partition.ErrKeyInTransaction, partition.ErrInvalidAppend, partition.ErrNotCompacted, partition.ErrOffsetTrimmed,
+		partition.ErrOffsetBeyondEnd, partition.ErrReadOnly, partition.ErrMirrored, record.ErrInvalid,
+	}, func(rejection error) bool { return errors.Is(err, rejection) })
 }

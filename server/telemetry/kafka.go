@@ -3,6 +3,7 @@ package telemetry
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -62,5 +63,10 @@ func StartProduce(ctx context.Context, tracer trace.Tracer, p Produced) (out con
 	for _, l := range own {
 		span.AddLink(l)
 	}
-	return ctx, ending(span)
+	return ctx, func(err error) {
+		if isRejection(err) { // unlike the span of an HTTP request, this one has no status code to show it
+			span.SetStatus(codes.Error, err.Error())
+		}
+		ending(span)(err)
+	}
 }

@@ -28,10 +28,11 @@ type Pushed struct {
 type PushSpan struct{ span trace.Span }
 
 // StartPush starts a span in the trace of the record's producer. The returned context has the trace
-// context for the endpoint, which is the record's own if tracer is nil.
+// context for the endpoint, which is the record's own if tracer is nil, and the record's baggage.
 func StartPush(ctx context.Context, tracer trace.Tracer, p Pushed) (context.Context, PushSpan) {
 	if len(p.Record.Headers) > 0 {
 		ctx = trace.ContextWithRemoteSpanContext(ctx, HeaderSpanContext(p.Record.Headers))
+		ctx = WithBaggage(ctx, (&headerCarrier{p.Record.Headers}).Get(baggageHeader))
 	}
 	if tracer == nil {
 		return ctx, PushSpan{}

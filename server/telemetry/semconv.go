@@ -66,4 +66,7 @@ const (
 
 	// eventCanceled tells why a span ends early that did not fail.
 	eventCanceled = "canceled"
+	// eventRejected has the reason why a client's request was rejected, which is no failure of the node.
+	eventRejected = "rejected"
+	attrReason    = attribute.Key("chronik.reason")
 )

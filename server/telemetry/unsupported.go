@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 )
 
@@ -9,7 +10,7 @@ import (
 // with tracing off, too: a request's traceparent still reaches its records.
 func warnPropagators(log *slog.Logger) {
 	const variable = "OTEL_PROPAGATORS"
-	if names := unsupported(variable, "tracecontext"); names != "" {
+	if names := unsupported(variable, "tracecontext", "baggage"); names != "" {
 		log.Warn("unsupported propagators are ignored; tracecontext (W3C traceparent) is always used",
 			"variable", variable, "unsupported", names)
 	}
@@ -29,11 +30,11 @@ func warnExporters(log *slog.Logger) {
 	}
 }
 
-// unsupported returns a variable's comma-separated list without the supported name.
-func unsupported(variable, supported string) string {
+// unsupported returns a variable's comma-separated list without the supported names.
+func unsupported(variable string, supported ...string) string {
 	var names []string
 	for name := range strings.SplitSeq(env(variable), ",") {
-		if name = strings.TrimSpace(name); name != "" && name != supported {
+		if name = strings.TrimSpace(name); name != "" && !slices.Contains(supported, name) {
 			names = append(names, name)
 		}
 	}

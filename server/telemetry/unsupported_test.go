@@ -24,7 +24,7 @@ func TestExportersAndPropagatorsAreHonoredOrReported(t *testing.T) {
 		{exporter, "zipkin", true, 1, "unsupported=zipkin\n"},
 		{exporter, "console, otlp,none", true, 1, "unsupported=console,none\n"},
 		{propagators, "TraceContext,", true, 1, ""},
-		{propagators, "tracecontext, baggage", true, 1, "unsupported=baggage\n"},
+		{propagators, "tracecontext, baggage", true, 1, ""},
 		{propagators, "none", true, 1, "unsupported=none\n"},
 		{propagators, "b3,jaeger", false, 0, "unsupported=b3,jaeger\n"},
 	} {

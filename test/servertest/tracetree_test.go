@@ -200,9 +200,9 @@ func TestTraceTreeOfWhatElseIsForwarded(t *testing.T) {
 		if _, below, _ := strings.Cut(tree, "\n"); below != want {
 			t.Errorf("%s:\n%swant below the request:\n%s", f.request, tree, want)
 		}
-		failed := spanNamed(t, spans, f.served, ids[i]).GetStatus().GetCode() == tracepb.Status_STATUS_CODE_ERROR
-		if failed != (f.status == 412) {
-			t.Errorf("%s: error %v", f.request, failed)
+		served := spanNamed(t, spans, f.served, ids[i])
+		if served.GetStatus().GetCode() == tracepb.Status_STATUS_CODE_ERROR || (len(served.GetEvents()) == 1) != (f.status == 412) {
+			t.Errorf("%s: %v %v", f.request, served.GetStatus(), served.GetEvents())
 		}
 	}
 }

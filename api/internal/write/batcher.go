@@ -194,7 +194,7 @@ func (b *Batcher) choosePartition(rec *recordjson.Record, idempotencyKey string,
 	return b.sticky, err
 }
 
-// stamp gives a record its timestamp, and the request's trace context unless it has its own
+// stamp gives a record its timestamp, and the request's trace context and baggage unless it has its own
 // or would become too large.
 func (b *Batcher) stamp(rec *recordjson.Record) {
 	if !rec.HasTimestamp() {
@@ -202,10 +202,16 @@ func (b *Batcher) stamp(rec *recordjson.Record) {
 	}
 	rec.Timestamp, rec.Exact = rec.Millis(), true
 	isTrace := func(h record.HeaderKV) bool { return strings.EqualFold(h.Key, telemetry.TraceparentHeader) }
-	if b.trace == nil || slices.ContainsFunc(rec.Headers, isTrace) {
-		return
+	own := rec.Headers
+	if b.trace != nil && !slices.ContainsFunc(own, isTrace) {
+		b.setHeadersIfFit(rec, slices.Concat(own, b.trace))
 	}
-	headers := slices.Concat(rec.Headers, b.trace)
+	if added := telemetry.InjectBaggage(b.ctx, own)[len(own):]; len(added) > 0 {
+		b.setHeadersIfFit(rec, slices.Concat(rec.Headers, added))
+	}
+}
+
+func (b *Batcher) setHeadersIfFit(rec *recordjson.Record, headers []record.HeaderKV) {
 	size, limit := record.HeaderLen+record.RecordSize(rec.Key, rec.Value, headers), b.req.Limits.MaxMessageBytes
 	if limit <= 0 || size+b.upload.reserved <= limit {
 		rec.Headers = headers

@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -85,6 +86,9 @@ func (w *Writer) PlanTransaction(
 ) (*Transaction, error) {
 	traced := trace.SpanContextFromContext(ctx).IsValid()
 	t, err := w.planTransaction(ctx, records, encoding, schemas, resolve, traced)
+	if err != nil && problem.CodeOf(err) == problem.CodeRecordTooLarge && telemetry.InjectBaggage(ctx, nil) != nil {
+		return w.PlanTransaction(telemetry.WithBaggage(ctx, ""), records, encoding, schemas, resolve)
+	}
 	if err != nil && traced && problem.CodeOf(err) == problem.CodeRecordTooLarge { // the records may fit without their trace context
 		return w.planTransaction(ctx, records, encoding, schemas, resolve, false)
 	}

@@ -1,6 +1,10 @@
 package push
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
 
 const (
 	// maxHeadBytes is Tomcat's default limit for the request line and all headers, and nginx's for one line.
@@ -14,6 +18,13 @@ const (
 	// maxTracestateBytes is how much of a tracestate W3C Trace Context expects to be propagated.
 	maxTracestateBytes = 512
 )
+
+// addBaggage sets the record's baggage, if it has any and it fits. A custom header of that name takes precedence.
+func addBaggage(req *http.Request, baggage []record.HeaderKV) {
+	if len(baggage) > 0 && req.Header["Baggage"] == nil && len("Baggage: \r\n")+len(baggage[0].Value) <= headRoom(req) {
+		req.Header.Set("Baggage", string(baggage[0].Value))
+	}
+}
 
 // describe completes a request's headers with those of its record, and returns how many of the record's
 // key and headers do not fit. Every attempt omits the same ones.

@@ -73,6 +73,7 @@ func (s *Service) send(ctx context.Context, id string, m *message, omitted prome
 		Delivery: m.Count, Host: req.URL.Hostname(),
 	})
 	propagation.TraceContext{}.Inject(traced, propagation.HeaderCarrier(req.Header))
+	addBaggage(req, telemetry.InjectBaggage(traced, nil))
 	if n := s.describe(req, m); n > 0 {
 		omitted.Add(float64(n))
 	}

@@ -7,7 +7,7 @@ import { type DecodeOptions, reportMissed, valueForm } from "./read.js";
 import { ChronikRecord } from "./record.js";
 import type { Scope } from "./scope.js";
 import { formatTime, type Time, wholeMs } from "./time.js";
-import { endProcess, markFailed, startBatchProcess, startProcess } from "./tracing.js";
+import { baggageIn, endProcess, markFailed, startBatchProcess, startProcess } from "./tracing.js";
 import { Retries, type RetryOptions, type Transport } from "./transport.js";
 import { segment } from "./url.js";
 import type { Wire } from "./wire.js";
@@ -283,7 +283,7 @@ export async function consume(transport: Transport, group: string, member: Membe
 async function handleInSpan(api: OpenTelemetry, group: string, record: ChronikRecord, handler: (record: ChronikRecord) => unknown): Promise<void> {
   const span = startProcess(api, group, record);
   try {
-    await within(api, span, () => handler(record));
+    await within(api, span, () => handler(record), baggageIn(record));
   } catch (error) {
     markFailed(span, error);
     endProcess(span, "released");

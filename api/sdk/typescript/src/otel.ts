@@ -2,6 +2,7 @@
 // All 1.x copies of @opentelemetry/api in a program share their state through these symbols.
 const registryKey = Symbol.for("opentelemetry.js.api.1");
 const spanKey = Symbol.for("OpenTelemetry Context Key SPAN");
+const baggageKey = Symbol.for("OpenTelemetry Baggage Key");
 const suppressKey = Symbol.for("OpenTelemetry SDK Context Key SUPPRESS_TRACING");
 
 export type Attributes = Record<string, string | number | undefined>;
@@ -80,9 +81,57 @@ export function activeSpan(api: OpenTelemetry): Span | undefined {
   return activeContext(api).getValue(spanKey) as Span | undefined;
 }
 
-/** Runs a function with this span as the current one. The rest of the context, such as baggage, stays. */
-export function within<T>(api: OpenTelemetry | undefined, span: Span | undefined, run: () => T): T {
-  return api?.context ? api.context.with(activeContext(api).setValue(spanKey, span), run) : run();
+/** Runs a function with this span as the current one. The rest of the context stays, and a record's baggage is added to it. */
+export function within<T>(api: OpenTelemetry | undefined, span: Span | undefined, run: () => T, baggage?: string): T {
+  if (!api?.context) return run();
+  const context = activeContext(api).setValue(spanKey, span);
+  return api.context.with(baggage ? context.setValue(baggageKey, baggageOf([...activeBaggage(api), ...parseBaggage(baggage)])) : context, run);
+}
+
+type BaggageEntry = [name: string, entry: { value: string }];
+
+/** The bytes of baggage that a node stores in a record, and the limit of the standard. */
+const maxBaggage = 1024;
+const maxParsedBaggage = 8192;
+
+function activeBaggage(api: OpenTelemetry): BaggageEntry[] {
+  return (activeContext(api).getValue(baggageKey) as { getAllEntries(): BaggageEntry[] } | undefined)?.getAllEntries() ?? [];
+}
+
+/** Implements OpenTelemetry's `Baggage`. Of several entries with one name, the last counts. */
+function baggageOf(list: readonly BaggageEntry[]): object {
+  const entries = new Map(list);
+  const removeEntries = (...names: string[]): object => baggageOf(list.filter(([name]) => !names.includes(name)));
+  return {
+    getEntry: (name: string) => entries.get(name),
+    getAllEntries: () => [...entries],
+    setEntry: (...entry: BaggageEntry) => baggageOf([...entries, entry]),
+    removeEntry: removeEntries,
+    removeEntries,
+    clear: () => baggageOf([]),
+  };
+}
+
+function parseBaggage(text: string): BaggageEntry[] {
+  return (text.length > maxParsedBaggage ? [] : text.split(",")).flatMap((member): BaggageEntry[] => {
+    const [, name, value = ""] = /^([^=;]+)=([^;]*)/.exec(member.trim()) ?? [];
+    try {
+      return name ? [[decodeURIComponent(name.trim()), { value: decodeURIComponent(value.trim()) }]] : [];
+    } catch {
+      return []; // a malformed escape
+    }
+  });
+}
+
+/** Returns the entries of the current baggage that fit into a record. */
+export function formatBaggage(api: OpenTelemetry): Pick<TraceHeaders, "baggage"> {
+  const escape = (text: string): string => encodeURIComponent(text.replace(/\p{Surrogate}/gu, "\uFFFD"));
+  let baggage = "";
+  for (const [name, { value }] of activeBaggage(api)) {
+    const longer = `${baggage && `${baggage},`}${escape(name)}=${escape(String(value as unknown))}`;
+    if (longer.length <= maxBaggage) baggage = longer;
+  }
+  return baggage ? { baggage } : {};
 }
 
 /** Runs a function outside the caller's trace. An instrumented `fetch` would pass that on even if the client's tracing is off. */
@@ -100,6 +149,7 @@ export function suppressed<T>(api: OpenTelemetry | undefined, run: () => T): T {
 export interface TraceHeaders {
   traceparent?: string;
   tracestate?: string;
+  baggage?: string;
 }
 
 const traceparentFormat = /^(?!ff)[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(?:-|$)/;

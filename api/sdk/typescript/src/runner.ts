@@ -4,7 +4,7 @@ import type { ErrorListener } from "./options.js";
 import { within } from "./otel.js";
 import { maxDelayMs } from "./scope.js";
 import { describe, tracebackOf } from "./traceback.js";
-import { endProcess, markFailed, startProcess } from "./tracing.js";
+import { baggageIn, endProcess, markFailed, startProcess } from "./tracing.js";
 import type { Transport } from "./transport.js";
 
 const maxAbandoned = 100;
@@ -38,7 +38,7 @@ export class Runner {
     const api = this.#transport.openTelemetry;
     const span = api && startProcess(api, queue, job, job.delivery);
     try {
-      const result = await within(api, span, () => (limitMs === Infinity ? handler(job) : this.#callWithin(limitMs, job)));
+      const result = await within(api, span, () => (limitMs === Infinity ? handler(job) : this.#callWithin(limitMs, job)), span && baggageIn(job));
       if (isVerdict(result, "postpone")) throw result;
       if (isVerdict(result, "release") || isVerdict(result, "reject")) {
         this.#transport.warnings.warn("a handler that returns a Release or a Reject accepts its job; throw it instead");

@@ -4,8 +4,8 @@ import { ChronikError } from "./errors.js";
 import { headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions } from "./options.js";
 import {
-  activeContext, activeSpan, type Attributes, below, consumerKind, type Context, errorStatus, formatContext, type OpenTelemetry, parseContext,
-  producerKind, type Span, type SpanContext, type TraceHeaders,
+  activeContext, activeSpan, type Attributes, below, consumerKind, type Context, errorStatus, formatBaggage, formatContext, type OpenTelemetry,
+  parseContext, producerKind, type Span, type SpanContext, type TraceHeaders,
 } from "./otel.js";
 import type { ChronikRecord } from "./record.js";
 import { describe, tracebackOf } from "./traceback.js";
@@ -41,7 +41,7 @@ function traceHeaders(headers: readonly (readonly [string, string | Binary | nul
   const found: TraceHeaders = {};
   for (const [spelling, value] of headers) {
     const name = spelling.toLowerCase();
-    if (name === "traceparent" || name === "tracestate") found[name] ??= lenientText(toBytes(value ?? "", `the header ${name}`));
+    if (name === "traceparent" || name === "tracestate" || name === "baggage") found[name] ??= lenientText(toBytes(value ?? "", `the header ${name}`));
   }
   return found;
 }
@@ -68,11 +68,13 @@ export async function traceSend<O extends CallOptions, T>(transport: Transport, 
   if (traceparent) return write({ ...options, traceparent });
   const span = start(api, "send", topic, activeContext(api));
   try {
-    const result = await write({ ...options, ...formatContext(span.spanContext()) });
+    const result = await write({ ...options, ...formatContext(span.spanContext()), ...formatBaggage(api) });
     span.setAttributes(Array.isArray(result) ? { "messaging.batch.message_count": result.length } : position(result ?? {}));
     return result;
   } catch (error) {
-    markFailed(span, error);
+    // The caller has asked for the outcome of a failed condition.
+    if (error instanceof ChronikError && error.status === 412) span.setAttributes({ "chronik.outcome": error.code });
+    else markFailed(span, error);
     throw error;
   } finally {
     span.end();
@@ -94,11 +96,12 @@ export function traceCreate(
   if (own.traceparent !== undefined) return [headers, api && { context: parseContext(own) }];
   if (traceparent) return [[...headers, ["traceparent", traceparent]], api && { context: parseContext({ traceparent }) }];
   const parent = api && activeSpan(api);
-  if (!parent) return [options.headers && headers, undefined];
+  const baggage = api && own.baggage === undefined ? headerPairs({ ...formatBaggage(api) }) : [];
+  if (!parent) return [baggage.length > 0 ? [...headers, ...baggage] : options.headers && headers, undefined];
   const span = parent.isRecording() ? start(api, "create", topic, activeContext(api)) : undefined;
   const context = (span ?? parent).spanContext();
   const added = formatContext(context);
-  return [[...headers, ...headerPairs({ ...added })], { context: added.traceparent ? context : undefined, span }];
+  return [[...headers, ...headerPairs({ ...added }), ...baggage], { context: added.traceparent ? context : undefined, span }];
 }
 
 /** Starts the span of a producer's batch. `traces` has holes for the records without a trace. */
@@ -112,6 +115,10 @@ export function endWrite(span: Span | undefined, result: Position | ChronikError
   if (result instanceof ChronikError) markFailed(span, result);
   else span?.setAttributes(position(result));
   span?.end();
+}
+
+export function baggageIn(record: ChronikRecord): string | undefined {
+  return traceHeaders(record.headers).baggage;
 }
 
 export function startProcess(api: OpenTelemetry, group: string, record: ChronikRecord, delivery?: number): Span {

@@ -270,7 +270,7 @@ export class Transport {
   }
 
   /** Sends a request once, and returns a response with a 2xx status. Its timer is still running. */
-  async open(call: Call, options: CallOptions & { tracestate?: string }): Promise<Exchange> {
+  async open(call: Call, options: CallOptions & { tracestate?: string; baggage?: string }): Promise<Exchange> {
     const server = call.server ?? this.#current;
     const watch = call.server === undefined ? this.#watches.get(server) : undefined;
     const url = server + withQuery(call.path, call.query);
@@ -279,6 +279,7 @@ export class Transport {
     const traceparent = suppressed(call.background ? this.openTelemetry : undefined, () => this.traceparent(options.traceparent));
     const headers = httpHeaders({
       ...(call.background && { "x-requested-with": "chronik-client" }), // so that the node does not trace the polling
+      ...(options.baggage && { baggage: options.baggage }),
       ...this.#headers,
       "content-type": call.json === undefined ? undefined : "application/json",
       traceparent,

@@ -137,3 +137,27 @@ test("a handler keeps the baggage of its worker", async () => {
     client.queue(unique()).work(() => stop.abort(propagation.getActiveBaggage()), { topics: topic.name, signal: stop.signal }));
   assert.equal(stop.signal.reason, baggage);
 });
+
+test("the baggage of each write reaches its handler", async () => {
+  const [topic, stop, seen] = [client.topic(unique()), new AbortController(), []];
+  const withTenant = (value, run) => {
+    const baggage = propagation.createBaggage({ large: { value: "x".repeat(1024) }, tenant: { value } });
+    return context.with(propagation.setBaggage(ROOT_CONTEXT, baggage), run);
+  };
+  await withTenant("a b+c", () => topic.write(1));
+  const producer = topic.producer();
+  await withTenant("\u00e9,", () => producer.send(2));
+  await producer.send(3);
+  await producer.close();
+  await untraced.queue(topic.name).create(topic.name);
+  await client.queue(topic.name).work((job) => {
+    seen[job.offset] = propagation.getActiveBaggage()?.setEntry("own", { value: "1" }).getAllEntries().map(([name, { value }]) => `${name}=${value}`) ?? [];
+    if (Object.keys(seen).length === 3) stop.abort();
+  }, { signal: stop.signal });
+  assert.deepEqual(seen, [["tenant=a b+c", "own=1"], ["tenant=\u00e9,", "own=1"], []]);
+});
+
+test("a failed condition is no error of the write's span", async () => {
+  await assert.rejects(client.topic(unique()).write(1, { partition: 0, expectOffset: 5 }));
+  assert.deepEqual(spans("send").map(({ status, attributes }) => [status.code, attributes["chronik.outcome"]]), [[0, "offset_conflict"]]);
+});

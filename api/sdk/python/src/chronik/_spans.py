@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING
+from urllib.parse import quote, unquote
 
-from opentelemetry import context, trace
+from opentelemetry import baggage, context, trace
 from opentelemetry.context import Context
 from opentelemetry.trace import Link, SpanKind, Status, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
@@ -17,15 +18,17 @@ if TYPE_CHECKING:
     from ._records import Record
 
 _MAX_LINKS = 128
+_MAX_BAGGAGE = 1024  # the bytes that the server stores in a record
 _W3C = TraceContextTextMapPropagator()  # the server reads this format, whichever one the application uses
 
 
 class Operation:
     """A span in progress. In a `with` block it is current, and it ends with the block and its exception."""
 
-    def __init__(self, span: trace.Span) -> None:
+    def __init__(self, span: trace.Span, base: Context | None, *, writes: bool) -> None:
         self._span = span
-        self._context = trace.set_span_in_context(span)  # it keeps the caller's baggage
+        self._writes = writes
+        self._context = trace.set_span_in_context(span, base)  # without a base, it keeps the caller's baggage
 
     def __enter__(self) -> None:
         self._token = context.attach(self._context)
@@ -55,7 +58,9 @@ class Operation:
         self._span.record_exception(error, {"exception.stacktrace": stack} if stack else None)
 
     def end(self, error: BaseException | None = None) -> None:
-        if error is not None:
+        if self._writes and isinstance(error, ChronikError) and error.status == 412:  # the caller has asked for this outcome
+            self.set_outcome(error.code)
+        elif error is not None:
             self.fail(error)
         self._span.end()
 
@@ -83,7 +88,9 @@ class Spans:
         return self._start("send", topic, None, {"messaging.batch.message_count": count})
 
     def send_batch(self, topic: str, count: int, parent: Mapping[str, str], origins: Iterable[Mapping[str, str]]) -> Operation:
-        return self._start("send", topic, _extract(parent), {"messaging.batch.message_count": count}, () if parent else _links(origins))
+        links = () if parent else _links(origins)
+        # Each record has the baggage of its own caller.
+        return self._start("send", topic, _extract(parent), {"messaging.batch.message_count": count}, links, base=baggage.clear())
 
     def process(self, record: Record, parent: Mapping[str, str], group: str, delivery: int | None) -> Operation:
         attributes: dict[str, str | int | None] = {
@@ -92,7 +99,7 @@ class Spans:
             "messaging.kafka.offset": record.offset,
             "chronik.delivery": delivery,
         }
-        return self._start("process", record.topic, _extract(parent), attributes)
+        return self._start("process", record.topic, _extract(parent), attributes, base=_with_baggage(parent.get("baggage", "")))
 
     def process_batch(self, records: Sequence[Record], origins: Iterable[Mapping[str, str]], group: str) -> Operation:
         topics = {record.topic for record in records}
@@ -100,7 +107,14 @@ class Spans:
         return self._start("process", topics.pop() if len(topics) == 1 else None, Context(), attributes, _links(origins))
 
     def _start(
-        self, name: str, topic: str | None, parent: Context | None, more: Mapping[str, str | int | None], links: Sequence[Link] = ()
+        self,
+        name: str,
+        topic: str | None,
+        parent: Context | None,
+        more: Mapping[str, str | int | None],
+        links: Sequence[Link] = (),
+        *,
+        base: Context | None = None,
     ) -> Operation:
         attributes = {
             "messaging.system": "chronik",
@@ -111,7 +125,8 @@ class Spans:
         }
         kind = SpanKind.CONSUMER if name == "process" else SpanKind.PRODUCER
         known = {key: value for key, value in attributes.items() if value is not None}
-        return Operation(self._tracer.start_span(f"{name} {topic}" if topic else name, parent, kind, known, links))
+        span = self._tracer.start_span(f"{name} {topic}" if topic else name, parent, kind, known, links)
+        return Operation(span, base, writes=name != "process")
 
 
 @contextmanager
@@ -126,7 +141,23 @@ def _attached(current: Context) -> Iterator[None]:
 def _inject(source: Context | None) -> dict[str, str]:
     headers: dict[str, str] = {}
     _W3C.inject(headers, source)
+    # OpenTelemetry's propagator writes a space as "+" and reads "+" as a space, unlike the standard and other languages.
+    for name, value in baggage.get_all(source).items():
+        entry = f"{quote(name, safe='', errors='replace')}={quote(str(value), safe='', errors='replace')}"
+        longer = f"{headers['baggage']},{entry}" if "baggage" in headers else entry
+        if len(longer) <= _MAX_BAGGAGE:
+            headers["baggage"] = longer
     return headers
+
+
+def _with_baggage(text: str) -> Context:
+    """Add a record's baggage to the current context."""
+    current = context.get_current()
+    for entry in text.split(",") if len(text) <= 8192 else ():  # the limit of the standard
+        name, found, value = entry.partition(";")[0].partition("=")
+        if found and name.strip():
+            current = baggage.set_baggage(unquote(name.strip()), unquote(value.strip()), current)
+    return current
 
 
 def _extract(headers: Mapping[str, str]) -> Context:

@@ -67,10 +67,10 @@ class Tracing:
 
 
 def trace_headers(headers: Iterable[tuple[str, bytes | None]]) -> dict[str, str]:
-    """Return a record's trace context. As on the server, the first header of a name counts, in any case."""
+    """Return a record's trace context and baggage. As on the server, the first header of a name counts, in any case."""
     found: dict[str, str] = {}
     for name, value in headers:
-        if name.lower() in ("traceparent", "tracestate"):
+        if name.lower() in ("traceparent", "tracestate", "baggage"):
             found.setdefault(name.lower(), (value or b"").decode(errors="replace"))
     return found
 
@@ -80,5 +80,6 @@ def shared_trace(origins: Sequence[Origin], count: int) -> Mapping[str, str]:
     traces = {origin.headers["traceparent"][3:35] for origin in origins}
     if len(origins) != count or len(traces) != 1:
         return {}
+    shared = {name: value for name, value in origins[0].headers.items() if name != "baggage"}
     # A record's header may be any bytes, but a request's may not.
-    return {name: value for name, value in origins[0].headers.items() if len(value) <= 512 and value.isascii() and value.isprintable()}
+    return {name: value for name, value in shared.items() if len(value) <= 512 and value.isascii() and value.isprintable()}

@@ -1,5 +1,5 @@
 import pytest
-from opentelemetry import trace
+from opentelemetry import baggage, context, trace
 from opentelemetry.instrumentation.httpx import HTTPXClientInstrumentor
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
@@ -171,3 +171,31 @@ async def test_groups(client, topic, spans):
         "messaging.kafka.offset": 0,
         "chronik.outcome": "accepted",
     }
+
+
+async def test_baggage_of_each_write_reaches_its_handler(connect, proxy, topic, spans):
+    async def write(send, value):
+        token = context.attach(baggage.set_baggage("large", "x" * 1024, baggage.set_baggage("tenant", value)))
+        await send(value)
+        context.detach(token)
+
+    await write(topic.write, "a b+c")
+    async with topic.producer() as producer:
+        await write(producer.send, "\u00e9,")
+        await producer.send("none")
+    queue, stop, seen = connect(proxy.url).queue(topic.name), runtime.Event(), []
+    await queue.ensure(topic.name)
+
+    async def handle(_):
+        seen.append(dict(baggage.get_all()))
+        if len(seen) == 3:
+            stop.set()
+
+    await queue.work(handle, stop=stop)
+    assert sorted(seen, key=str) == [{"tenant": "a b+c"}, {"tenant": "\u00e9,"}, {}]
+
+
+async def test_failed_condition_is_no_error(topic, spans):
+    with pytest.raises(chronik.ChronikError):
+        await topic.write(1, partition=0, expect_offset=5)
+    assert [(s.status.is_ok, s.attributes["chronik.outcome"]) for s in spans("send")] == [(True, "offset_conflict")]

@@ -212,7 +212,8 @@ class AsyncProducer(runtime.Closable):
             origin = Origin(*spans.create(self._topic))
         else:
             origin = Origin({})
-        return [*pairs, *origin.headers.items()] or None, origin if origin.headers else None
+        added = [(name, value) for name, value in origin.headers.items() if name != "baggage" or name not in own]
+        return [*pairs, *added] or None, origin if "traceparent" in origin.headers else None
 
     def _trace_batch(self, batch: _Batch) -> Mapping[str, str]:
         """Return the trace headers of a batch's requests, which the server copies to each record that has none."""

@@ -310,7 +310,7 @@ class AsyncTransport:
         else:
             traceparent = request.traceparent or self.fixed_traceparent()
         for name, value in (request.trace or {"traceparent": traceparent or ""}).items():
-            if value:
+            if value and (name != "baggage" or name not in headers):
                 headers[name] = header_value(name, value)
         if request.body is not None and request.content_type:
             headers["content-type"] = header_value("content_type", request.content_type)
