@@ -88,7 +88,7 @@ export function within<T>(api: OpenTelemetry | undefined, span: Span | undefined
   return api.context.with(baggage ? context.setValue(baggageKey, baggageOf([...activeBaggage(api), ...parseBaggage(baggage)])) : context, run);
 }
 
-type BaggageEntry = [name: string, entry: { value: string }];
+type BaggageEntry = [name: string, entry: { value: unknown }];
 
 /** The bytes of baggage that a node stores in a record, and the limit of the standard. */
 const maxBaggage = 1024;
@@ -128,7 +128,7 @@ export function formatBaggage(api: OpenTelemetry): Pick<TraceHeaders, "baggage">
   const escape = (text: string): string => encodeURIComponent(text.replace(/\p{Surrogate}/gu, "\uFFFD"));
   let baggage = "";
   for (const [name, { value }] of activeBaggage(api)) {
-    const longer = `${baggage && `${baggage},`}${escape(name)}=${escape(String(value as unknown))}`;
+    const longer = `${baggage && `${baggage},`}${escape(name)}=${escape(String(value))}`;
     if (longer.length <= maxBaggage) baggage = longer;
   }
   return baggage ? { baggage } : {};
