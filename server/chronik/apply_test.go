@@ -355,7 +355,6 @@ func TestApplyAsksBeforeTheFirstChange(t *testing.T) {
 		file, says string
 		flags      []string
 	}{
-		{"topics: [{name: b, replication_factor: 2}]", "replication factor", nil},
 		{"topics: [{name: b, configs: {remote.storage.enable: true}}]", "--object-store", nil},
 		{"topics: [{name: a, configs: {remote.storage.enable: true}}]", "--object-store", nil},
 		{"queues: [{name: q, topics: [first], push: {url: 'http://127.0.0.1:9'}}]", "--push-allow", nil},

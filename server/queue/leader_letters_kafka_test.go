@@ -1,8 +1,11 @@
 package queue
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -14,5 +17,16 @@ func TestOnlyALetterWithACopyRestoresItsRecord(t *testing.T) {
 	}
 	if _, copied := restoreLetter(record.Record{Headers: []record.HeaderKV{{Key: DeadQueueHeader}, {Key: deadOmittedHeader}, added}}, 7, true); copied {
 		t.Error("a letter without a copy would be redriven as an empty job")
+	}
+}
+
+func TestDeadLetterConfigsNeedTheirFormat(t *testing.T) {
+	for _, name := range []string{format.DeadLetterTopicConfig, format.DeadLetterCopyConfig} {
+		s := Settings{KafkaConfigs: map[string]string{name: "false"}}
+		needs := spaces.Needs([]spaces.Entry{{Space: spaces.Queues, Value: encodeQueue(&Queue{Settings: s})}})
+		restore := slices.ContainsFunc(needs, func(n spaces.Need) bool { return n.Format == format.GroupConfigs })
+		if _, change := s.newestSetting(); change != format.GroupConfigs || !restore {
+			t.Errorf("%s: a change needs version %d, and a restore %v", name, change, needs)
+		}
 	}
 }

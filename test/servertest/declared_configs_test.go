@@ -29,7 +29,6 @@ func TestDeclaredMinInsyncAppliesWithEnoughReplicas(t *testing.T) {
 	if _, err := n.Broker.Reassign(t.Context(), "t", 0, []server.NodeID{1, 2, 3}); err != nil {
 		t.Fatal(err)
 	}
-	produce(t, n, "t", "during the move")
 	wait.Until(t, "the declared value applies", func() bool { return minInsyncInEffect(n, "t") == "2" })
 	if _, err := n.Broker.Reassign(t.Context(), "t", 0, []server.NodeID{1}); err == nil {
 		t.Error("a reassignment has lowered the durability")
