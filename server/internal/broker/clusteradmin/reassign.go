@@ -66,7 +66,7 @@ func (a *Admin) SetReplicationFactor(ctx context.Context, topic string, factor i
 		return err
 	}
 	op := fmt.Sprintf("change the replication factor of %q", topic)
-	if err := checkFactor(e, factor); err != nil {
+	if err := a.checkFactor(e, factor, e.Partitions...); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	if e.Topic.AutomaticReplication && !a.meta.AwaitAllowed(ctx, format.FixedReplication) {
@@ -95,13 +95,15 @@ func (a *Admin) planResize(topic *domain.Topic, factor int) (moves []meta.Move, 
 	return moves, metalog.Translate(err)
 }
 
-// checkFactor validates a number of replicas for the partitions of a topic.
-func checkFactor(e *hosted.TopicEntry, factor int) error {
+// checkFactor validates a number of replicas for partitions of a topic. It must not weaken a chosen min.insync.replicas.
+func (a *Admin) checkFactor(e *hosted.TopicEntry, factor int, partitions ...*hosted.PartitionEntry) error {
 	if factor < 1 || factor > meta.MaxReplicas {
 		return fmt.Errorf("%w: %d replicas: expected 1 to %d", domain.ErrInvalidReplication, factor, meta.MaxReplicas)
 	}
-	if _, err := topicconfig.Change(e.Topic.Configs, nil, int32(factor)); err != nil {
-		return fmt.Errorf("%w: %w", domain.ErrInvalidReplication, err)
+	weakens := func(p *hosted.PartitionEntry) bool { return factor < a.replicas.MinISR(e, p.State()) }
+	if _, chosen := e.Topic.Configs["min.insync.replicas"]; chosen && slices.ContainsFunc(partitions, weakens) {
+		return fmt.Errorf("%w: %w: min.insync.replicas=%d exceeds the replication factor %d",
+			domain.ErrInvalidReplication, topicconfig.ErrInvalid, e.Values.MinInsyncReplicas, factor)
 	}
 	return nil
 }
@@ -138,7 +140,7 @@ func (a *Admin) checkTarget(e *hosted.TopicEntry, p *hosted.PartitionEntry, repl
 			return fmt.Errorf("%w: node %d is down and cannot replicate the partition", domain.ErrNodeState, id)
 		}
 	}
-	return checkFactor(e, len(replicas))
+	return a.checkFactor(e, len(replicas), p)
 }
 
 // movingTimeout limits Moving's requests to the leaders.
