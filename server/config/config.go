@@ -89,6 +89,8 @@ type Topics struct {
 	GroupMinSessionTimeout time.Duration `name:"group-min-session-timeout" env:"CHRONIK_GROUP_MIN_SESSION_TIMEOUT" default:"6s" help:"Shortest session.timeout.ms that a Kafka consumer may request; 0 selects the default."`
 	GroupMaxSessionTimeout time.Duration `name:"group-max-session-timeout" env:"CHRONIK_GROUP_MAX_SESSION_TIMEOUT" default:"30m" help:"Longest session.timeout.ms that a Kafka consumer may request; 0 selects the default."`
 
+	GroupOffsetRetention time.Duration `name:"group-offset-retention" env:"CHRONIK_GROUP_OFFSET_RETENTION" default:"168h" help:"How long a consumer group without members keeps its offsets, unless it has the config offsets.retention.minutes; 0 selects the default. Use the same value on every node."`
+
 	TransactionMaxTimeout time.Duration `name:"transaction-max-timeout" env:"CHRONIK_TRANSACTION_MAX_TIMEOUT" default:"15m" help:"Longest transaction timeout that a Kafka producer may request. A transaction is aborted when its timeout expires."`
 }
 

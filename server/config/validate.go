@@ -237,7 +237,8 @@ func (c *Config) validateSessionTimeouts() error {
 	const most = math.MaxInt32 * time.Millisecond // the protocol's limit
 	shortest, longest := cmp.Or(c.GroupMinSessionTimeout, 6*time.Second), cmp.Or(c.GroupMaxSessionTimeout, 30*time.Minute)
 	err := errors.Join(between("group-min-session-timeout", shortest, time.Millisecond, most),
-		between("group-max-session-timeout", longest, time.Millisecond, most))
+		between("group-max-session-timeout", longest, time.Millisecond, most),
+		between("group-offset-retention", cmp.Or(c.GroupOffsetRetention, time.Minute), time.Minute, 100*365*24*time.Hour))
 	if err == nil && shortest > longest {
 		return invalid("group-min-session-timeout", "%s is more than --group-max-session-timeout %s", shortest, longest)
 	}

@@ -33,6 +33,7 @@ func TestValidateRefuses(t *testing.T) {
 		"join syntax":         {func(c *Config) { c.Join = "a" }, "--join"},
 		"sessions reversed":   {func(c *Config) { c.GroupMinSessionTimeout = time.Hour }, "more than --group-max-session-timeout 30m"},
 		"negative session":    {func(c *Config) { c.GroupMaxSessionTimeout = -time.Second }, "--group-max-session-timeout: -1s is out of range"},
+		"tiny retention":      {func(c *Config) { c.GroupOffsetRetention = time.Second }, "--group-offset-retention: 1s is out of range"},
 		"no partitions":       {func(c *Config) { c.DefaultPartitions = 0 }, "use 1 to"},
 		"negative factor":     {func(c *Config) { c.DefaultReplicationFactor = -1 }, "out of range"},
 		"record over batch":   {func(c *Config) { c.MaxRecordBytes = 20 << 20 }, "less than the maximum record size"},

@@ -26,6 +26,7 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 			InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout,
 			UpgradeForgetsOwners: n.o.Tuning.GroupUpgradeForgetsOwners,
 		},
+		OffsetRetention:   n.cfg.GroupOffsetRetention,
 		StoresMixedGroups: func() bool { return metadata.Allows(format.MixedGroups) },
 		IsRestoring: func(id server.TopicID) bool {
 			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()

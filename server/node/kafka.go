@@ -119,6 +119,7 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 	}
 	minSession := cmp.Or(c.GroupMinSessionTimeout, group.DefaultMinSession)
 	maxSession := cmp.Or(c.GroupMaxSessionTimeout, group.DefaultMaxSession)
+	retention := cmp.Or(c.GroupOffsetRetention, defaults.GroupOffsetRetention)
 	return []kafka.Setting{
 		list("advertised.listeners", strings.Join(own, ","), c.KafkaAdvertise != ""),
 		{
@@ -139,6 +140,7 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		number("max.connections", int64(c.MaxConnections), c.MaxConnections != defaults.MaxConnections),
 		number("node.id", int64(c.NodeID), true),
 		number("num.partitions", int64(c.DefaultPartitions), c.DefaultPartitions > 1),
+		number("offsets.retention.minutes", int64(retention/time.Minute), retention != defaults.GroupOffsetRetention),
 		{Name: "replica.selector.class", Value: "org.apache.kafka.common.replica.RackAwareReplicaSelector", Type: kmsg.ConfigTypeString},
 		number("transaction.max.timeout.ms", c.TransactionMaxTimeout.Milliseconds(), c.TransactionMaxTimeout != 15*time.Minute),
 	}

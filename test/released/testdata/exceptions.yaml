@@ -61,3 +61,14 @@
     - "server/queue: Service.StateSource: new exported name"
     - "server: Broker.CheckGrowth: new exported name"
     - "server: Broker.SetReplicationFactor: new exported name"
+
+- reason: Package kafka cannot import server/internal, and changes the configs of consumer groups.
+  changes:
+    - "server: Broker.AlterGroupConfigs: new exported name"
+    - "server: Broker.ConfiguredGroups: new exported name"
+    - "server: Broker.GroupConfigs: new exported name"
+
+- reason: Package api and the broker must share the context value that carries a request's baggage.
+  changes:
+    - "server/telemetry: InjectBaggage: new exported name"
+    - "server/telemetry: WithBaggage: new exported name"
