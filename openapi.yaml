@@ -6987,6 +6987,14 @@ components:
           description: >-
             For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request
             without it is rejected.
+        success_status:
+          type: integer
+          format: int32
+          minimum: 200
+          maximum: 204
+          description: >-
+            For `write`, the status of every successful response, also for a duplicate: 200, 201, 202 or 204, which has no body.
+            Use 200 for a sender that retries after any other status.
         expires_in_seconds:
           type: integer
           format: int64
@@ -7007,7 +7015,8 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Present if `key`, `where` or `partition` was null, and so does not restrict the URL.
+            Present if `key`, `where` or `partition` was null, and so does not restrict the URL, or if the URL expires earlier than
+            `expires_in_seconds` asks.
     PatternType:
       type: string
       description: >-

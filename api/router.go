@@ -42,7 +42,7 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	}
 	signed := spec
 	signed.Allow = s.authz.SignedGuard(rt.access)
-	h = &signedOr{signed: chain.Route(signed, h), plain: chain.Route(spec, h)}
+	h = &signedOr{signed: chain.Route(signed, signedurl.WithSuccessStatus(h)), plain: chain.Route(spec, h)}
 	mux.Method(method, pattern, h)
 	if method == http.MethodGet {
 		mux.Method(http.MethodHead, pattern, h) // net/http omits the body

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -45,6 +47,7 @@ type signedURLSpecJSON struct {
 	Schema            *string  `json:"schema"`
 	KeepHeaders       []string `json:"keep_headers"`
 	IdempotencyHeader *string  `json:"idempotency_header"`
+	SuccessStatus     *int     `json:"success_status"`
 	ExpiresInSeconds  *int64   `json:"expires_in_seconds"`
 }
 
@@ -66,13 +69,16 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := cmp.Or(json.Unmarshal(body, &spec), findNulls(nulls, "", body)); err != nil {
 		return err
 	}
+	if !jsontext.Value(body).IsValid(jsontext.AllowDuplicateNames(true)) { // U+FFFD has replaced something, so the URL would be for another key
+		return problem.Errorf(problem.CodeInvalidJSON, "the body has invalid UTF-8 or a lone surrogate; the key and the filter of a signed URL must be text")
+	}
 	spec.Topic = strings.TrimSpace(spec.Topic)
 	spec.Operation = cmp.Or(strings.ToLower(strings.TrimSpace(spec.Operation)), signRead)
 	if err := spec.check(s.limits.MaxKeyBytes); err != nil {
 		return err
 	}
 	scope := spec.scope(s.now())
-	if err := scope.KeepHeaders(spec.KeepHeaders, spec.IdempotencyHeader); err != nil {
+	if err := cmp.Or(scope.KeepHeaders(spec.KeepHeaders, spec.IdempotencyHeader), scope.SetSuccessStatus(spec.SuccessStatus)); err != nil {
 		return err
 	}
 	who, op := middleware.Identity(w), auth.Read
@@ -101,6 +107,11 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	// People copy the URL from the response, so & must stay as it is.
 	out.SetEscapeHTML(false)
 	signed := signedURLJSON{URL: scheme + r.Host + path, Path: path, ExpiresAt: expires.UTC(), Warnings: spec.warnings(nulls)}
+	if spec.ExpiresInSeconds != nil && scope.Expires.Sub(expires) > time.Second { // more than the rounding
+		signed.Warnings = append(signed.Warnings, fmt.Sprintf("the URL expires at %s instead of %s, because it cannot outlast the "+
+			"credential that signed it; sign with an API token that lasts longer (chronik token create --expires DURATION)",
+			expires.UTC().Format(time.RFC3339), scope.Expires.UTC().Format(time.RFC3339)))
+	}
 	_ = out.Encode(signed) // fails only if the client has disconnected
 	return nil
 }

@@ -277,3 +277,48 @@ func TestSignedURLKeepsAndDeduplicatesByHeaders(t *testing.T) {
 		bad(t, n, "POST /v1/signed-urls", []byte(spec), asJSON).problem(http.StatusBadRequest, "invalid_field")
 	}
 }
+
+func TestSignerChoosesTheSuccessStatus(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	// A webhook sender knows nothing of openapi.yaml, whose statuses are those of requests without success_status.
+	sender := &servertest.Node{URL: n.URL, Client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	for _, status := range []int{200, 202, 204} {
+		topic := fmt.Sprint("t", status)
+		path := signURL(t, n, fmt.Sprintf(`{"topic":%q,"operation":"write","success_status":%d}`, topic, status))
+		bad(t, n, "POST "+strings.Replace(path, "success_status=", "success_status=1", 1), []byte("a")).want(http.StatusForbidden)
+		bad(t, n, "POST "+strings.Replace(path, fmt.Sprint("&success_status=", status), "", 1), []byte("a")).want(http.StatusForbidden)
+		bad(t, n, "POST "+path+"&timestamp=x", []byte("a")).want(http.StatusBadRequest)
+		for range 2 {
+			if got := call(t, sender, "POST "+path, []byte("a"), header{"Idempotency-Key", "k"}).want(status); (len(got.body) == 0) != (status == 204) {
+				t.Errorf("%d has the body %q", status, got.body)
+			}
+		}
+		if got := firstPage(t, n, topic); len(got) != 1 {
+			t.Errorf("%d: %d records", status, len(got))
+		}
+	}
+	plain := signURL(t, n, `{"topic":"t","operation":"write"}`)
+	bad(t, n, "POST "+plain, []byte("a")).want(http.StatusCreated)
+	bad(t, n, "POST "+plain+"&success_status=200", []byte("a")).want(http.StatusForbidden)
+	for _, fields := range []string{`"success_status":200`, `"operation":"write","success_status":203`, "\"key\":\"\xff\"", `"key":"\udcff"`} {
+		bad(t, n, "POST /v1/signed-urls", []byte(`{"topic":"t",`+fields+`}`), asJSON).want(http.StatusBadRequest)
+	}
+}
+
+func TestURLThatExpiresWithItsTokenHasAWarning(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.WithSecret(t))
+	var token struct {
+		Token     string
+		ExpiresAt time.Time `json:"expires_at"`
+	}
+	call(t, n, "POST /v1/tokens", []byte(`{}`), asJSON, header{"Authorization", n.Administrator()}).want(http.StatusCreated).decode(&token)
+	sign := func(days int) answer {
+		spec := fmt.Appendf(nil, `{"topic":"t","operation":"write","expires_in_seconds":%d}`, days*86400)
+		return call(t, n, "POST /v1/signed-urls", spec, asJSON, header{"Authorization", "Bearer " + token.Token})
+	}
+	sign(89).wantWarnings()
+	end := token.ExpiresAt.UTC().Format(time.RFC3339)
+	sign(365).wantWarnings("expires at "+end+" instead of").wantFields(`"`+end+`"`, "expires_at")
+}

@@ -16,13 +16,14 @@ type TopicSignCmd struct {
 	Name      string  `arg:"" name:"topic" help:"Name of the topic."`
 	Operation string  `name:"operation" default:"read" help:"What the URL allows: read, follow, get-key or write."`
 	Partition *int32  `name:"partition" placeholder:"N" help:"Allow only this partition."`
-	Key       *string `name:"key" placeholder:"KEY" help:"Allow only the records with this key."`
-	Where     *string `name:"where" placeholder:"EXPRESSION" help:"Allow only the records for which this CEL expression is true."`
+	Key       *string `name:"key" binary:"" placeholder:"KEY" help:"Allow only the records with this key, which must be UTF-8."`
+	Where     *string `name:"where" binary:"" placeholder:"EXPRESSION" help:"Allow only the records for which this CEL expression is true."`
 	Schema    string  `name:"schema" placeholder:"VERSION" help:"Encode written values with this version of the topic's schema, or latest."`
 	Expires   string  `name:"expires" default:"1h" help:"Lifetime of the URL, such as 15m or 365d."`
 
 	KeepHeaders       []string `name:"keep-header" placeholder:"NAME" help:"Store this request header in each written record. Repeatable."`
 	IdempotencyHeader nonEmpty `name:"idempotency-header" placeholder:"NAME" help:"Deduplicate writes by this request header, which each request must have."`
+	SuccessStatus     int      `name:"success-status" placeholder:"CODE" help:"Respond to every successful write with 200, 201, 202 or 204. Some senders retry unless they get 200."`
 }
 
 // Help shows examples.
@@ -34,7 +35,7 @@ use a password, changing it or logging out everywhere. See docs/guides/SIGNED-UR
 Examples:
 
     chronik topic sign orders --operation follow --key customer-4
-    chronik topic sign payments --operation write --expires 365d
+    chronik topic sign bounces --operation write --expires 365d --success-status 200
     chronik topic sign github --operation write --keep-header X-GitHub-Event --idempotency-header X-GitHub-Delivery`
 }
 
@@ -46,7 +47,7 @@ func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	}
 	spec := client.SignedURLSpec{
 		Topic: c.Name, Operation: strings.ReplaceAll(c.Operation, "-", "_"), Partition: c.Partition, Key: c.Key, Where: c.Where,
-		Schema: c.Schema, Seconds: int64(lifetime / time.Second), IdempotencyHeader: string(c.IdempotencyHeader),
+		Schema: c.Schema, Seconds: int64(lifetime / time.Second), IdempotencyHeader: string(c.IdempotencyHeader), SuccessStatus: c.SuccessStatus,
 	}
 	if len(c.KeepHeaders) > 0 {
 		spec.KeepHeaders = &c.KeepHeaders
@@ -54,6 +55,9 @@ func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	signed, err := api.SignURL(ctx, spec)
 	if err != nil {
 		return err
+	}
+	if signed.Warnings != nil {
+		printWarnings(streams, *signed.Warnings...)
 	}
 	if c.JSON() {
 		return writeJSON(streams.Out, signed)

@@ -39,6 +39,11 @@ func TestTopicSign(t *testing.T) {
 	if got := must(t, "", "consume", "hooks", "-o", "json"); strings.Count(got, `"name":"x-event","value":"push"`) != 1 {
 		t.Errorf("after a redelivery, the topic has %s", got)
 	}
+	if got := must(t, "", strings.Fields("topic sign hooks --operation write --success-status 204")...); send(http.MethodPost, got, "a") != "" {
+		t.Errorf("%s responds with a body", got)
+	}
+	refused(t, "must be UTF-8", "topic", "sign", "carts", "--key", "a\xff")
+	refused(t, "must be UTF-8", "topic", "sign", "carts", "--where", "key == 'a\xff'")
 	refused(t, "use a duration", "topic", "sign", "carts", "--expires", "never")
 	refused(t, "key", "topic", "sign", "carts", "--key", "") // an unset shell variable must not sign the whole topic
 }

@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // SignedURLSpec says what a signed URL allows. A nil field sets no restriction.
@@ -20,6 +22,8 @@ type SignedURLSpec struct {
 	KeepHeaders *[]string `json:"keep_headers,omitempty"`
 	// IdempotencyHeader is the request header by which writes are deduplicated.
 	IdempotencyHeader string `json:"idempotency_header,omitempty"`
+	// SuccessStatus is the HTTP status of every successful write: 200, 201, 202 or 204.
+	SuccessStatus int `json:"success_status,omitempty"`
 }
 
 // SignedURL allows one kind of request without credentials.
@@ -27,10 +31,17 @@ type SignedURL struct {
 	URL       string    `json:"url"`
 	Path      string    `json:"path"` // with the query; valid at every node
 	ExpiresAt time.Time `json:"expires_at"`
+	// Warnings is nil unless the URL expires earlier than requested. The pointer keeps the struct comparable.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // SignURL returns a signed URL with the client's current address.
 func (c *Client) SignURL(ctx context.Context, spec SignedURLSpec) (SignedURL, error) {
+	for _, text := range []*string{spec.Key, spec.Where} {
+		if text != nil && !utf8.ValidString(*text) { // JSON would replace the bytes, so the URL would be for other records
+			return SignedURL{}, fmt.Errorf("%w: the key and the filter of a signed URL must be UTF-8, got %q", ErrArgument, *text)
+		}
+	}
 	u, err := callFor[SignedURL](ctx, c, http.MethodPost, Path("signed-urls"), spec)
 	if err == nil { // a proxy may have hidden this address from the node
 		u.URL = strings.TrimSuffix(c.Server(), "/") + u.Path

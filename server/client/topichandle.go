@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -182,9 +183,12 @@ type SignOptions struct {
 	KeepHeaders []string
 	// IdempotencyHeader is the request header by which writes are deduplicated.
 	IdempotencyHeader string
+	// SuccessStatus is the HTTP status of every successful write: 200, 201, 202 or 204.
+	SuccessStatus int
 }
 
 // Sign returns a URL that allows one operation on all keys without credentials. For one key, use [KeyHandle.Sign].
+// [AppOptions.OnError] gets a warning if the URL expires earlier than requested.
 func (t *TopicHandle) Sign(ctx context.Context, o SignOptions) (SignedURL, error) {
 	return t.sign(ctx, nil, o)
 }
@@ -195,7 +199,7 @@ func (t *TopicHandle) sign(ctx context.Context, key *string, o SignOptions) (Sig
 	}
 	spec := SignedURLSpec{
 		Topic: t.name, Operation: o.Operation, Partition: o.Partition, Key: key, Where: o.Where,
-		Seconds: int64(o.ExpiresIn / time.Second), IdempotencyHeader: o.IdempotencyHeader,
+		Seconds: int64(o.ExpiresIn / time.Second), IdempotencyHeader: o.IdempotencyHeader, SuccessStatus: o.SuccessStatus,
 	}
 	if len(o.KeepHeaders) > 0 {
 		spec.KeepHeaders = &o.KeepHeaders
@@ -203,5 +207,9 @@ func (t *TopicHandle) sign(ctx context.Context, key *string, o SignOptions) (Sig
 	if o.Operation == "write" && t.options.Schema != 0 {
 		spec.Schema = versionName(t.options.Schema)
 	}
-	return retried(ctx, t.app, func(ctx context.Context) (SignedURL, error) { return t.app.client.SignURL(ctx, spec) })
+	signed, err := retried(ctx, t.app, func(ctx context.Context) (SignedURL, error) { return t.app.client.SignURL(ctx, spec) })
+	if signed.Warnings != nil {
+		t.app.options.OnError(fmt.Errorf("signing a URL for topic %s: %s", t.name, strings.Join(*signed.Warnings, "; ")))
+	}
+	return signed, err
 }

@@ -37,6 +37,7 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 	if err := takeHeaders(r, query); err != nil {
 		return err
 	}
+	takeStatus(r, query)
 	r.URL.RawQuery = query.Encode() // so that the handler parses exactly what was checked
 	return c.restrictHeaders(r.Header)
 }

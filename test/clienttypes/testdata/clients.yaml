@@ -110,8 +110,6 @@ go:
       names: Client.ackOnce.failed Client.writeEntries.failed Received.failed readResults.index
     - reason: A node sends these only for options and formats that the client does not use.
       names: Client.writeEntries.missing_keys,written readResults.last_offset
-    - reason: A node warns only of a restriction that is null, and SignedURLSpec omits those.
-      names: SignedURL.warnings
     - reason: The node keeps the position, or the cursor has it.
       names: >-
         TopicPartition.offset recordPage.high_watermark,last_stable_offset,log_start_offset,next_offset,partitions

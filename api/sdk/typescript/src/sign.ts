@@ -20,6 +20,8 @@ export interface SignOptions extends CallOptions {
   keepHeaders?: readonly string[] | undefined;
   /** For a write, the request header that identifies a redelivery, such as `X-GitHub-Delivery`. It is required, and is stored too. */
   idempotencyHeader?: string | undefined;
+  /** For a write, the status of every successful response. Some senders retry unless they get 200. */
+  successStatus?: 200 | 201 | 202 | 204 | undefined;
   /** Rounded up to seconds. Default: one hour. */
   expiresInMs?: number | undefined;
 }
@@ -43,7 +45,7 @@ function checkScope(warnings: Warnings, options: SignOptions): void {
 
 export async function sign(transport: Transport, topic: string, options: SignOptions, secondArgument: unknown): Promise<Wire["SignedURL"]> {
   if (!isObject(options) || isObject(secondArgument)) throw new TypeError('sign takes one object, as in topic.key(id).sign({ operation: "follow" })');
-  transport.warnings.check("topic.sign", options, ["operation", "partition", "key", "where", "schema", "keepHeaders", "idempotencyHeader", "expiresInMs", ...known.call]);
+  transport.warnings.check("topic.sign", options, ["operation", "partition", "key", "where", "schema", "keepHeaders", "idempotencyHeader", "successStatus", "expiresInMs", ...known.call]);
   checkScope(transport.warnings, options);
   const { operation = "read", partition, key, where, schema, expiresInMs } = options;
   const json = {
@@ -51,6 +53,7 @@ export async function sign(transport: Transport, topic: string, options: SignOpt
     schema: schema?.toString(),
     keep_headers: options.keepHeaders,
     idempotency_header: options.idempotencyHeader,
+    success_status: options.successStatus,
     expires_in_seconds: expiresInMs === undefined ? undefined : Math.ceil(atLeast(1, expiresInMs, "expiresInMs") / 1000),
   };
   const { body, server } = await transport.send<Wire["SignedURL"]>({ method: "POST", path: "/v1/signed-urls", json }, options);

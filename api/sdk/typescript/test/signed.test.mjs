@@ -31,6 +31,11 @@ describe("keys and signed URLs", { concurrency: true }, () => {
     assert.deepEqual((await topic.read().toArray()).map((record) => [record.header("x-github-event"), record.header("x-github-delivery")]), [["push", "1"], ["push", "2"]]);
   });
 
+  test("a write URL responds with the status that was signed", async () => {
+    const { url } = await client.topic(unique()).sign({ operation: "write", successStatus: 204 });
+    assert.equal((await fetch(url, { method: "POST", body: "{}" })).status, 204);
+  });
+
   test("a follower renews its URL without a gap or a duplicate, also if the callback fails", async () => {
     const topic = client.topic(unique());
     const key = topic.key("a b+é&");

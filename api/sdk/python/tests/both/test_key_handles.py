@@ -44,7 +44,8 @@ async def test_signing_with_an_explicit_none_warns(topic):
 
 
 async def test_signed_url_receives_a_webhook_once(client, topic):
-    signed = await topic.sign("write", keep_headers=["X-GitHub-Event"], idempotency_header="X-GitHub-Delivery")
+    signed = await topic.sign("write", keep_headers=["X-GitHub-Event"], idempotency_header="X-GitHub-Delivery", success_status=200)
+    assert "success_status=200" in signed["path"]
     for _ in range(2):
         await client.request("POST", signed["path"], body={}, headers={"X-GitHub-Event": "push", "X-GitHub-Delivery": "7"})
     assert [(record.header("x-github-event"), record.header("x-github-delivery")) async for record in topic.read()] == [("push", "7")]
