@@ -874,6 +874,7 @@ paths:
             after five seconds without input, or a minute after the first failure.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BatchResult'}
@@ -5961,6 +5962,11 @@ components:
         it describes the first such record and starts with `TOPIC/PARTITION@OFFSET`. It is a trailer if the response has
         already started.
       schema: {type: string}
+    Log-Warning:
+      description: >-
+        A warning for which the body has no place: that an upload has stored nothing, or the `type_mismatch` of a search.
+        A long response sends it as a trailer.
+      schema: {type: string}
     Log-Search-Failed:
       description: >-
         With `format=value`, the number of records that were skipped because `where` could not be evaluated. Absent if it
@@ -6593,6 +6599,12 @@ components:
           type: integer
           format: int64
           description: The number of records written without a key because they lack the `key_field`. Absent if it is 0.
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present if the body had no record, or was written as one record but looks like a file name or a file without its
+            line breaks.
     BatchResultItem:
       type: object
       description: The position of a stored record or record batch, or the error that it failed with.

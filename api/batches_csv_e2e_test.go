@@ -102,3 +102,46 @@ func TestCSVWithSchemas(t *testing.T) {
 		t.Errorf("%q: %q", r.Key, r.Value)
 	}
 }
+
+func TestUploadNamesTheMistakeOfCurl(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const breaks, at, curl = "curl -d removes them", "put @ before its name", "curl/8.5.0"
+	for _, tt := range []struct {
+		mediaType, query, agent, body string
+		status                        int
+		want                          string
+	}{
+		{"text/csv", "", "", "id,name1,Ada2,Grace", 200, breaks},
+		{"text/csv", "", "", "my people.csv", 200, at},
+		{"text/csv", "", "", "id,name\n", 200, "only a header row"},
+		{"text/csv", "", "", "id,name\n1,Ada", 200, ""},
+		{"text/csv", "?key_field=id", "", "people.csv", 400, at},
+		{"text/csv", "", "", "id,a,b1,x,y2,x,z", 400, breaks},
+		{"text/csv", "", "", strings.Repeat("1,Ada", 20_000), 413, breaks},
+		{"text/plain", "", curl, "onetwo", 200, breaks},
+		{"text/plain", "", curl, "one\n", 200, ""},
+		{"text/plain", "", "", "one", 200, ""},
+		{"text/plain", "", "", "logs/app.log", 200, at},
+		{"text/plain", "", "", "", 200, "the body has none"},
+		{ndjson, "", curl, `{"value":"a"}{"value":"b"}`, 400, breaks},
+		{ndjson, "", curl, "records.ndjson", 400, at},
+		{ndjson, "?format=value", curl, `{"a":1}{"a":2}`, 200, ""},
+		{"application/json", "", curl, "records.json", 400, at},
+		{"application/json", "?format=value", curl, "events.json", 400, at},
+		{"application/json", "?format=value", curl, "[]", 200, ""},
+	} {
+		got := bad(t, n, "POST /v1/topics/t/batches"+tt.query, []byte(tt.body), header{"Content-Type", tt.mediaType}, header{"User-Agent", tt.agent})
+		switch got.want(tt.status); {
+		case tt.status != http.StatusOK:
+			wantInBody(t, got, tt.want)
+		case tt.want == "":
+			got.wantWarnings()
+		default:
+			got.wantWarnings(tt.want)
+		}
+	}
+	if got := postCSV(t, n, "", "people.csv", header{"Accept", ndjson}).want(http.StatusOK); !strings.Contains(got.Header.Get("Log-Warning"), at) {
+		t.Errorf("the headers are %v", got.Header)
+	}
+}

@@ -129,7 +129,7 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return fmt.Errorf("%w\nrecords acknowledged: %d", err, p.written)
 	}
-	p.parser.finish()
+	p.parser.finish(p.written)
 	return p.summary()
 }
 

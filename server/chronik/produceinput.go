@@ -168,8 +168,11 @@ func (l *lineParser) noteKeyless(line []byte) {
 	}
 }
 
-// finish reports how many lines the warning about a missing key has stood for.
-func (l *lineParser) finish() {
+// finish reports a CSV without rows, and how many lines the warning about a missing key has stood for.
+func (l *lineParser) finish(written int64) {
+	if written == 0 && l.cmd.Input == inputCSV {
+		l.warnf("no record was written, because the CSV has only a header row; check that it has line breaks, and pass a file with < FILE")
+	}
 	if l.keyless > 1 {
 		l.warnf("%d records have no key", l.keyless)
 	}

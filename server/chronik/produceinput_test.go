@@ -61,3 +61,12 @@ func TestProduceWarnsAboutCSVHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestCSVWithoutRowsWarns(t *testing.T) {
+	withNode(t)
+	for in, warns := range map[string]bool{"people.csv\n": true, "id,name1,Ada": true, "id,name\n1,Ada": false} {
+		if got := chronik(t, in, "produce", "t", "--input", "csv"); got.code != exitOK || strings.Contains(got.err, "only a header row") != warns {
+			t.Errorf("%q: %+v", in, got)
+		}
+	}
+}

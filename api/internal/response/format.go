@@ -33,6 +33,9 @@ const (
 	typeSSEUTF8 = TypeSSE + "; charset=utf-8"
 )
 
+// WarningHeader has a warning for which the body of a response has no place.
+const WarningHeader = "Log-Warning"
+
 // formatNames are the values of the query parameter format, by format.
 var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "messages"}
 

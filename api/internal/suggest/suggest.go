@@ -182,5 +182,15 @@ func JSONSyntax(body []byte) string {
 	case bytes.HasPrefix(body, []byte("{")) && !bytes.Contains(body, []byte(`"`)):
 		return "; JSON needs double quotes around names and strings; in a shell, put the whole body in single quotes"
 	}
+	return FileName(body)
+}
+
+var dataFile = regexp.MustCompile(`(?i)^@?[^"{\[,;\n]{1,255}\.(csv|tsv|txt|log|json|jsonl|ndjson|gz)$`)
+
+// FileName returns a suffix for a message about a body that is only the name of a data file, or "".
+func FileName(body []byte) string {
+	if dataFile.Match(body) {
+		return "; the body looks like a file name: to send a file with curl, put @ before its name, as in --data-binary @FILE"
+	}
 	return ""
 }

@@ -158,12 +158,18 @@ func (r *responder) finish(bodyErr error) {
 			failed = r.sum.anyFailure()
 		}
 	}
+	if r.sum.failed == 0 && bodyErr == nil {
+		r.sum.warning = r.st.warning(r.sum.written)
+	}
+	if r.sum.warning != "" && !r.st.Minimal { // a response of lines has no other place for it
+		r.W.Header().Set(response.WarningHeader, r.sum.warning)
+	}
 	switch {
 	case failed != nil:
 		if bodyErr != nil && r.st.R.ProtoMajor == 1 {
 			r.W.Header()["Connection"] = []string{"close"} // the rest of the body is not a request
 		}
-		problem.Write(r.W, r.st.R, failed)
+		problem.Write(r.W, r.st.R, r.st.explain(failed))
 	case r.st.Minimal:
 		r.sum.send(r.Writer, nil)
 	default:

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server/partition"
@@ -96,6 +97,7 @@ type summary struct {
 	worst           worstError
 	last            write.Result // the latest failure; the following ones often share its error
 	temporary       error        // the first error that a retry may avoid
+	warning         string
 }
 
 // add counts a result. n is its line, or its position in an array, from 1.
@@ -191,6 +193,9 @@ func (s *summary) send(out *response.Writer, results []write.Result) {
 	}
 	if s.missingKeys > 0 {
 		b = strconv.AppendInt(append(b, `,"missing_keys":`...), s.missingKeys, 10)
+	}
+	if s.warning != "" {
+		b = append(recordjson.AppendText(append(b, `,"warnings":[`...), s.warning), ']')
 	}
 	out.Buf.B = append(b, "}\n"...)
 	out.Finish()

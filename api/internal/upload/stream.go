@@ -92,6 +92,7 @@ type stream struct {
 	*Upload
 	StreamOptions
 	ctrl    *http.ResponseController
+	body    bodyShape
 	batcher *write.Batcher
 	scan    *recordjson.Scanner
 	events  *eventReader // nil without Events
@@ -165,6 +166,8 @@ func (u *Upload) Stream(o StreamOptions) error {
 
 // readBody begins the appends of all lines, and returns the error that ends the stream early.
 func (st *stream) readBody() error {
+	st.body.ReadCloser, st.R.Body = st.R.Body, &st.body
+	defer func() { st.R.Body = st.body.ReadCloser }()
 	read := st.readLines
 	if st.Request.ExpectsKey() {
 		read = st.readKeyBatch

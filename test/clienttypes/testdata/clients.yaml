@@ -109,7 +109,7 @@ go:
     - reason: The client goes through the results one by one, in the order of the request.
       names: Client.ackOnce.failed Client.writeEntries.failed Received.failed readResults.index
     - reason: A node sends these only for options and formats that the client does not use.
-      names: Client.writeEntries.missing_keys,written readResults.last_offset
+      names: Client.writeEntries.missing_keys,warnings,written readResults.last_offset
     - reason: The node keeps the position, or the cursor has it.
       names: >-
         TopicPartition.offset recordPage.high_watermark,last_stable_offset,log_start_offset,next_offset,partitions
