@@ -600,6 +600,7 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
@@ -730,6 +731,7 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
@@ -787,8 +789,8 @@ paths:
         response is always the summary described under `Prefer: return=minimal`.
 
         - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as
-        strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with
-        400 `bad_request` and its `line`.
+        strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed
+        row stops the upload with 400 `bad_request` and its `line`.
 
         - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires
         `partition`. The response has one result per batch.
@@ -851,6 +853,16 @@ paths:
           schema: {type: string}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
         - {$ref: '#/components/parameters/Ttl'}
+        - name: infer_types
+          in: query
+          description: >-
+            For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an
+            exponent stays a string, and so does a number of 2^53 or more.
+          schema: {type: boolean}
+        - name: string_columns
+          in: query
+          description: With `infer_types`, the comma-separated names of the columns whose cells all stay strings.
+          schema: {type: string}
       requestBody:
         required: true
         content:
@@ -973,6 +985,7 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RecordPage'}
@@ -6447,6 +6460,11 @@ components:
           format: int64
           description: The number of records that were skipped because the expression could not be evaluated.
         first_failure: {type: string, description: The first skipped record and the reason.}
+        type_mismatch:
+          type: string
+          description: >-
+            The first record whose result would differ if a string equaled the number or boolean that it spells, as `"2"` and 2.
+            A JSON page also has it in `warnings`.
     Missed:
       type: array
       description: >-
@@ -6501,7 +6519,7 @@ components:
           items: {type: string}
           description: >-
             Present if compaction can make the next page skip records, because the topic has too many partitions for a
-            cursor to hold their offsets.
+            cursor to hold their offsets, or if the search has a `type_mismatch`.
         partitions:
           type: array
           items: {$ref: '#/components/schemas/PartitionPosition'}
@@ -8179,7 +8197,7 @@ components:
           type: string
           description: >-
             Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot
-            be applied. It names the first such partition, and the cause.
+            be applied, or after a mismatch of types until 100 more records have matched. It names the first such partition, and the cause.
         incomplete:
           type: boolean
           description: True if some partitions are unavailable. The counts then cover only the others.

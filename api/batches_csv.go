@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/upload"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -25,20 +26,25 @@ func checkCSVHeader(r *http.Request) error {
 	return nil
 }
 
-// csvQuery is the query of a CSV upload: that of format=value, and the delimiter.
+// csvQuery is the query of a CSV upload: that of format=value, the delimiter, and the types, which package upload parses.
 type csvQuery struct {
 	*writeRequest
 	delimiter server.CSVDelimiter
 }
 
-func (q *csvQuery) Names() []string { return append(slices.Clip(valueParams), delimiterParam) }
+func (q *csvQuery) Names() []string {
+	return append(slices.Clip(valueParams), delimiterParam, upload.InferTypesParam, upload.StringColumnsParam)
+}
 
 func (q *csvQuery) Set(name, value string) error {
-	if name != delimiterParam {
+	switch name {
+	case upload.InferTypesParam, upload.StringColumnsParam:
+	case delimiterParam:
+		if err := q.delimiter.UnmarshalText([]byte(value)); err != nil {
+			return problem.InvalidParameter(name, "%v", err)
+		}
+	default:
 		return q.writeRequest.Set(name, value)
-	}
-	if err := q.delimiter.UnmarshalText([]byte(value)); err != nil {
-		return problem.InvalidParameter(name, "%v", err)
 	}
 	return nil
 }

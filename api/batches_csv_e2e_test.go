@@ -145,3 +145,30 @@ func TestUploadNamesTheMistakeOfCurl(t *testing.T) {
 		t.Errorf("the headers are %v", got.Header)
 	}
 }
+
+func TestCSVWithInferredTypes(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const body = "id,zip,paid,note\n2,10115,TRUE,\n"
+	postCSV(t, n, "?string_columns=zip", body).problem(http.StatusBadRequest, "invalid_parameter")
+	postCSV(t, n, "?infer_types=maybe", body).problem(http.StatusBadRequest, "invalid_parameter")
+	wantInBody(t, postCSV(t, n, "?infer_types&string_columns=zap", body).want(http.StatusBadRequest), "is not a column")
+	postCSV(t, n, "?infer_types=true&string_columns=zip&key_field=id", body).want(http.StatusOK)
+	if got := firstPage(t, n, "t"); len(got) != 1 || *got[0].Key != "2" || *got[0].Value != `{"id":2,"zip":"10115","paid":true,"note":null}` {
+		t.Errorf("%q", values(got))
+	}
+}
+
+func TestSearchReportsAMismatchOfTypes(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	postCSV(t, n, "", "id\n1\n2\n3\n").want(http.StatusOK)
+	const search, want = "GET /v1/topics/t/records?where=json.id==2", "t/0 offset 1: json.id: the string"
+	call(t, n, search, nil).wantWarnings(want).wantFields("[]", "records")
+	call(t, n, search+"||json.id=='2'", nil).wantWarnings()
+	wantInBody(t, call(t, n, search+"&format=ndjson", nil), `"failed":0,"type_mismatch":"`+want)
+	if got := call(t, n, search+"&format=value", nil); !strings.HasPrefix(got.Header.Get("Log-Warning"), want) {
+		t.Errorf("the headers are %v", got.Header)
+	}
+	bad(t, n, "GET "+signURL(t, n, `{"topic":"t","where":"json.id == 2"}`), nil).wantWarnings() // it would describe a hidden record
+}

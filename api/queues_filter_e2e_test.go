@@ -86,3 +86,21 @@ func TestFilterWaitsForASchemaThatItsOwnerMayNotRead(t *testing.T) {
 	receive(2)
 	bob.send("GET /jobs/jobs/0/1", "").wantFields(`"canceled"`, "state")
 }
+
+func TestFilterReportsAMismatchOfTypes(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.NoSync())
+	q := queueClient{t: t, n: n, name: "q"}
+	call(t, n, "PUT /v1/topics/t", []byte(`{"partitions":1}`), asJSON).want(http.StatusCreated)
+	q.send("PUT", `{"topics":["t"],"where":"json.id == 2"}`).want(http.StatusCreated)
+	produce(t, n, "t", `{"id":2}`)
+	q.send("POST /receive", `{"wait_ms":20000}`).want(http.StatusOK)
+	q.send("GET", "").wantFields("", "filter_error")
+	postCSV(t, n, "", "id\n1\n2\n3\n").want(http.StatusOK)
+	wait.UntilState(t, "the mismatch", func() (bool, any) {
+		got := q.send("GET", "").fields("filter_error", "waiting")
+		return strings.Contains(got, "different types at offset 2: json.id: the string") && strings.HasSuffix(got, " 0"), got
+	})
+	wantInBody(t, q.send("GET /jobs/t/0/2", ""), `"skipped"`, "different types")
+	q.send("PATCH", `{"where":"json.id in [2, '2']"}`).wantFields("", "filter_error")
+}

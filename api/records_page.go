@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/chroniklog/chronik/api/internal/read"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -63,8 +64,15 @@ func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	more := reader.Remaining() > 0
 	b = strconv.AppendBool(append(b, `,"more":`...), more)
+	var warnings []byte
 	if more && reader.MaySkip() {
-		b = append(b, `,"warnings":["compaction can make the next page skip records; read with format=ndjson, which has no pages"]`...)
+		warnings = append(warnings, `,"compaction can make the next page skip records; read with format=ndjson, which has no pages"`...)
+	}
+	if mismatch := pg.mismatch(); mismatch != "" {
+		warnings = recordjson.AppendText(append(warnings, ','), mismatch)
+	}
+	if warnings != nil {
+		b = append(append(append(b, `,"warnings":[`...), warnings[1:]...), ']')
 	}
 	pg.out.Buf.B = append(pg.appendMissed(pg.appendSearch(b), reader.TakeGaps()), "}\n"...)
 	pg.out.Finish()

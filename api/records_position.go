@@ -80,7 +80,18 @@ func (rn *renderer) appendSearch(dst []byte) []byte {
 	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 {
 		dst = recordjson.AppendText(append(dst, `,"first_failure":`...), stats.FirstFailure)
 	}
+	if stats.Mismatch != "" {
+		dst = recordjson.AppendText(append(dst, `,"type_mismatch":`...), stats.Mismatch)
+	}
 	return append(dst, '}')
+}
+
+// mismatch is the field type_mismatch of "search".
+func (rn *renderer) mismatch() string {
+	if !rn.search || rn.hideSearch {
+		return ""
+	}
+	return rn.reader.SearchStats().Mismatch
 }
 
 // appendMissed appends the field "missed" if there are gaps.

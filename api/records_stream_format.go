@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -141,6 +142,9 @@ func (st *stream) endValues() {
 		if failed := st.reader.SearchStats().Failed; failed > 0 {
 			st.setHeaderOrTrailer(logSearchFailed, itoa(failed))
 		}
+	}
+	if mismatch := st.mismatch(); mismatch != "" {
+		st.setHeaderOrTrailer(response.WarningHeader, schemaErrorText(errors.New(mismatch)))
 	}
 	h := st.W.Header()
 	if st.scope == read.OnePartition {

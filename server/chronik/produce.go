@@ -26,25 +26,27 @@ const (
 
 // ProduceCmd appends records.
 type ProduceCmd struct {
-	Remote       `embed:""`
-	Topic        string            `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
-	Input        inputFormat       `name:"input" placeholder:"raw|text|json|csv" help:"Format of stdin. Default: raw, with a warning if it looks like another."`
-	Delimiter    csvjson.Delimiter `name:"delimiter" placeholder:"NAME" help:"Delimiter for --input csv: comma, semicolon, tab or pipe. Default: detected in the header."`
-	Key          string            `name:"key" binary:"" short:"k" help:"Key for every record."`
-	Header       []string          `name:"header" binary:"" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
-	KeySeparator string            `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text, which may be an escape such as \\t. A line without it has no key."`
-	KeyField     string            `name:"key-field" placeholder:"FIELD" help:"Use this JSON field or CSV column as the key, such as host or user.id. A line without it has no key."`
-	Partition    partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
-	Acks         string            `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
-	Delay        milliseconds      `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
-	TTL          milliseconds      `name:"ttl" placeholder:"DURATION" help:"Make each value expire after this long. Requires a key and a compacted topic."`
-	Expect       *keyOffset        `name:"expect-key-offset" placeholder:"N" help:"Write all records or none, and only if the key's last record has this offset. Use -1 for a key without records."`
-	File         []string          `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
-	Schema       schemaVersion     `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
-	KeySchema    schemaVersion     `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
-	Message      string            `name:"schema-message" placeholder:"NAME" help:"Protobuf message for --schema. Default: the first in the schema."`
-	Quiet        bool              `name:"quiet" short:"q" help:"Print only errors to stderr."`
-	Retry        `embed:""`
+	Remote        `embed:""`
+	Topic         string            `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
+	Input         inputFormat       `name:"input" placeholder:"raw|text|json|csv" help:"Format of stdin. Default: raw, with a warning if it looks like another."`
+	Delimiter     csvjson.Delimiter `name:"delimiter" placeholder:"NAME" help:"Delimiter for --input csv: comma, semicolon, tab or pipe. Default: detected in the header."`
+	InferTypes    bool              `name:"infer-types" help:"With --input csv, keep numbers and booleans, and make empty cells null. Values such as 007 stay strings."`
+	StringColumns []string          `name:"string-columns" placeholder:"NAME" help:"With --infer-types, the columns that stay strings, separated by commas."`
+	Key           string            `name:"key" binary:"" short:"k" help:"Key for every record."`
+	Header        []string          `name:"header" binary:"" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
+	KeySeparator  string            `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text, which may be an escape such as \\t. A line without it has no key."`
+	KeyField      string            `name:"key-field" placeholder:"FIELD" help:"Use this JSON field or CSV column as the key, such as host or user.id. A line without it has no key."`
+	Partition     partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
+	Acks          string            `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
+	Delay         milliseconds      `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
+	TTL           milliseconds      `name:"ttl" placeholder:"DURATION" help:"Make each value expire after this long. Requires a key and a compacted topic."`
+	Expect        *keyOffset        `name:"expect-key-offset" placeholder:"N" help:"Write all records or none, and only if the key's last record has this offset. Use -1 for a key without records."`
+	File          []string          `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
+	Schema        schemaVersion     `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
+	KeySchema     schemaVersion     `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
+	Message       string            `name:"schema-message" placeholder:"NAME" help:"Protobuf message for --schema. Default: the first in the schema."`
+	Quiet         bool              `name:"quiet" short:"q" help:"Print only errors to stderr."`
+	Retry         `embed:""`
 }
 
 // Help shows examples.
@@ -56,7 +58,8 @@ number, and the command stops there.
 
 With --input text, the carriage return of a CRLF is removed too. With --input json, each
 document or element of an array becomes one record of compact JSON, however it is indented.
-With --input csv, each row becomes a JSON object of strings, whose names are in the first row.
+With --input csv, each row becomes a JSON object whose names are in the first row. Its values
+are strings unless you add --infer-types.
 
 With --schema, the subject is TOPIC-value, or the topic's chronik.value.schema if that is set.
 Blank lines are skipped with --schema or --key-field.

@@ -43,6 +43,10 @@ func (c ProduceCmd) checkInput() error {
 		return usagef("--key-separator cannot be used with --input %s: use --key-field", c.Input)
 	case c.Delimiter != 0 && c.Input != inputCSV:
 		return usagef("--delimiter requires --input csv")
+	case c.InferTypes && c.Input != inputCSV:
+		return usagef("--infer-types requires --input csv")
+	case len(c.StringColumns) > 0 && !c.InferTypes:
+		return usagef("--string-columns requires --infer-types: without it, every cell is a string")
 	}
 	return nil
 }
@@ -53,7 +57,9 @@ func (c ProduceCmd) asLines(in io.Reader) io.Reader {
 	case inputJSON:
 		return newDocumentReader(in)
 	case inputCSV:
-		return csvjson.NewReader(in, csvjson.Options{Delimiter: c.Delimiter, KeyColumn: c.KeyField, MaxRowBytes: maxLineBytes})
+		return csvjson.NewReader(in, csvjson.Options{
+			Delimiter: c.Delimiter, KeyColumn: c.KeyField, MaxRowBytes: maxLineBytes, InferTypes: c.InferTypes, StringColumns: c.StringColumns,
+		})
 	}
 	return in
 }

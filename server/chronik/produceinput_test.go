@@ -70,3 +70,17 @@ func TestCSVWithoutRowsWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestNumberSearchInImportedCSV(t *testing.T) {
+	withNode(t)
+	const in = "id,zip\n1,10115\n2,10117\n"
+	must(t, in, "produce", "strings", "--input", "csv")
+	if got := chronik(t, "", "consume", "strings", "--where", "json.id == 2"); got.code != exitOK || got.out != "" ||
+		!strings.Contains(got.err, `warning: strings/0 offset 1: json.id: the string "2"`) {
+		t.Errorf("%+v", got)
+	}
+	must(t, in, "produce", "typed", "--input", "csv", "--infer-types", "--string-columns", "zip")
+	if got := chronik(t, "", "consume", "typed", "--where", "json.id == 2"); got.out != `{"id":2,"zip":"10117"}`+"\n" || got.err != "" {
+		t.Errorf("%+v", got)
+	}
+}

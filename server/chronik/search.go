@@ -98,6 +98,7 @@ type searcher struct {
 	printed  map[client.TopicPartition]int64 // where the records end that were printed
 	searched client.Searched                 // by the last answer
 	over     bool
+	warned   bool  // of a mismatch of types
 	failed   error // to print
 }
 
@@ -118,6 +119,11 @@ func (s *searcher) line(l *client.Line) error {
 			s.query.Set("cursor", place.Cursor)
 		}
 		s.searched = place.Search
+		if mismatch := place.Search.TypeMismatch; mismatch != "" && !s.warned && !s.r.cmd.Quiet {
+			s.warned = true
+			s.r.sink.progress.clear()
+			printWarnings(s.r.streams, printable(mismatch))
+		}
 		for _, missed := range *cmp.Or(place.Missed, &[]client.Missed{}) {
 			missed.Topic = cmp.Or(missed.Topic, s.r.cmd.Topics[0])
 			s.r.sink.progress.clear()

@@ -37,6 +37,8 @@ type Searched struct {
 	Left         int64  `json:"left_records"`
 	Failed       int64  `json:"failed"`
 	FirstFailure string `json:"first_failure"`
+	// TypeMismatch describes the first record whose result has depended on a string not being equal to a number or boolean.
+	TypeMismatch string `json:"type_mismatch"`
 }
 
 // Lines reads topics and calls each for every line. With one topic and a partition that is not negative, it reads only

@@ -178,9 +178,10 @@ const (
 
 // evaluation is the result of a filter for the record at an offset.
 type evaluation struct {
-	result filterResult
-	offset int64
-	cause  error // nil if the expression is true or false
+	result   filterResult
+	offset   int64
+	cause    error // nil if the expression is true or false
+	mismatch error // see search.Filter.Mismatch
 }
 
 // reason describes an evaluation that has a cause.
@@ -193,20 +194,20 @@ func (v evaluation) reason() string {
 
 func (f *recordFilter) evaluate(r *record.Record) evaluation {
 	if f.undecided, f.overLimit, f.undecoded = nil, nil, false; f.invalid != nil {
-		return evaluation{awaitRecord, r.Offset, f.invalid}
+		return evaluation{awaitRecord, r.Offset, f.invalid, nil}
 	}
 	f.filter.Exhaustive = f.nearEnd(r.Offset)
 	switch matches, failure := f.filter.Match(f.p.id.Index, r); {
 	case f.undecided != nil:
-		return evaluation{awaitRecord, r.Offset, f.undecided}
+		return evaluation{awaitRecord, r.Offset, f.undecided, nil}
 	case matches:
-		return evaluation{deliverRecord, r.Offset, nil}
+		return evaluation{deliverRecord, r.Offset, nil, f.filter.Mismatch()}
 	case f.overLimit != nil:
-		return evaluation{failRecord, r.Offset, f.overLimit}
+		return evaluation{failRecord, r.Offset, f.overLimit, nil}
 	case failure != nil && search.OverLimit(failure):
-		return evaluation{failRecord, r.Offset, failure}
+		return evaluation{failRecord, r.Offset, failure, nil}
 	default:
-		return evaluation{skipRecord, r.Offset, failure}
+		return evaluation{skipRecord, r.Offset, failure, f.filter.Mismatch()}
 	}
 }
 

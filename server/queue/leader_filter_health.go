@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"fmt"
+
 	"github.com/chroniklog/chronik/server/internal/broker/dispatch"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
@@ -20,9 +22,17 @@ type filterHealth struct {
 
 	failure  evaluation // the first of the latest streak
 	failedAt int64
+
+	mistyped     evaluation // the latest with a mismatch
+	matchedSince int
 }
 
 func (h *filterHealth) note(v evaluation, now int64) {
+	if v.mismatch != nil {
+		h.mistyped, h.matchedSince = v, 0
+	} else if v.result == deliverRecord {
+		h.matchedSince++
+	}
 	switch {
 	case v.result == awaitRecord:
 	case v.cause == nil:
@@ -36,7 +46,7 @@ func (h *filterHealth) note(v evaluation, now int64) {
 
 // noteSkipped is note for a skipped record. Unless it was evaluated in full, it may have failed without a cause.
 func (h *filterHealth) noteSkipped(v evaluation, exhaustive bool, now int64) {
-	if exhaustive || v.cause != nil || h.streak < recentRecords {
+	if exhaustive || v.cause != nil || v.mismatch != nil || h.streak < recentRecords {
 		h.note(v, now)
 	}
 }
@@ -47,7 +57,7 @@ func (h *filterHealth) notePassed(p *dispatch.Progress, now int64) {
 		h.note(evaluation{result: skipRecord}, now)
 	}
 	if p.Streak > 0 {
-		h.note(evaluation{skipRecord, p.FailedAt, p.Cause}, now)
+		h.note(evaluation{skipRecord, p.FailedAt, p.Cause, nil}, now)
 		h.streak += int(p.Streak) - 1
 	}
 	if p.AfterStreak > 0 {
@@ -57,12 +67,15 @@ func (h *filterHealth) notePassed(p *dispatch.Progress, now int64) {
 
 func (h *filterHealth) failing() bool { return h.streak >= recentRecords || h.streak > 0 && !h.worked }
 
-// persistentError is empty unless the expression has failed for all recent records.
+// persistentError is empty unless the expression has failed for all recent records, or has had a mismatch among its recent matches.
 func (h *filterHealth) persistentError() string {
-	if !h.failing() {
-		return ""
+	switch {
+	case h.failing():
+		return h.failure.reason()
+	case h.mistyped.mismatch != nil && h.matchedSince < recentRecords:
+		return fmt.Sprintf("where compares different types at offset %d: %v", h.mistyped.offset, h.mistyped.mismatch)
 	}
-	return h.failure.reason()
+	return ""
 }
 
 // lastFailure also reports occasional failures until a record has matched: they may be those of all that should.

@@ -5,6 +5,8 @@ import "github.com/chroniklog/chronik/server/queue/internal/delivery"
 // detail says why the filter does not deliver a job.
 func (v evaluation) detail() string {
 	switch {
+	case v.mismatch != nil:
+		return "the queue's where compares different types for it: " + v.mismatch.Error()
 	case v.cause == nil:
 		return detailNoMatch
 	case v.result == awaitRecord:

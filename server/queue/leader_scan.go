@@ -183,7 +183,7 @@ func (p *ledPartition) inheritExamined() {
 }
 
 func (p *ledPartition) countSkipped(v evaluation) {
-	if p.scan.skipped++; v.cause != nil {
+	if p.scan.skipped++; v.cause != nil || v.mismatch != nil {
 		p.scan.failed++
 	}
 	p.scan.health.noteSkipped(v, p.filter.nearEnd(v.offset), p.now)

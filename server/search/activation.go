@@ -22,12 +22,13 @@ type activation struct {
 	noJSON    error // why there is no document
 	text      types.String
 
-	raw rawValue // the value that a predicate has read
-	err error    // why the predicate failed
+	raw      rawValue // the value that a predicate has read
+	err      error    // why the predicate failed
+	nearMiss bool     // a predicate has compared values that are nearlyEqual
 }
 
 func (v *activation) reset(partition int32, r *record.Record) {
-	v.partition, v.r, v.opened, v.text = partition, r, false, ""
+	v.partition, v.r, v.opened, v.text, v.nearMiss = partition, r, false, "", false
 	v.headers = table{entries: (*headers)(&r.Headers)}
 }
 

@@ -19,12 +19,14 @@ const MaxExpression = 4096
 // Expression is a compiled where=. It is safe for concurrent use.
 type Expression struct {
 	program  cel.Program
+	checked  *cel.Ast
 	tree     ast.Expr
 	required []requirement
 	fast     predicate // nil if only the program can evaluate the expression
 	terms    func() []Term
 
-	readsValue bool
+	readsValue  bool
+	mayMismatch bool
 }
 
 // environment knows the record's variables. It is safe for concurrent use.
@@ -98,6 +100,6 @@ func compile(where string) (*Expression, error) {
 	checked := parsed.NativeRep().Expr()
 	return &Expression{
 		program: program, tree: tree, required: requirements(checked), fast: compileFast(checked), readsValue: readsValue(checked),
-		terms: sync.OnceValue(func() []Term { return termsOf(checked) }),
+		terms: sync.OnceValue(func() []Term { return termsOf(checked) }), checked: parsed, mayMismatch: mayMismatch(checked),
 	}, nil
 }

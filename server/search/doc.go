@@ -30,6 +30,11 @@
 // contain, such as x for json.id == "x", is a non-match without evaluation. This
 // skips most batches without reading their records.
 //
+// # Mismatched types
+//
+// A string never equals a number or a boolean. Filter.Mismatch (mismatch.go) reports a record
+// whose result depends on that, as {"id":"2"} does for json.id == 2.
+//
 // # Stages
 //
 // Filter tries three stages, the cheapest first. The prefilter (prefilter.go) looks for

@@ -182,11 +182,16 @@ func compare(e ast.Expr, name string, a, b ast.Expr) predicate {
 	if matches == nil {
 		return nil
 	}
+	var isNearMiss func(*rawValue) bool
+	if isEquality(name) && p.root == "json" {
+		isNearMiss = nearMisses(b)
+	}
 	return func(v *activation) result {
 		got := p.read(v)
 		if got != yes {
 			return got
 		}
+		v.nearMiss = v.nearMiss || isNearMiss != nil && isNearMiss(&v.raw)
 		if got = matches(&v.raw); got == failed {
 			v.err = wrongType
 		}

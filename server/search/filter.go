@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -30,6 +31,9 @@ type Filter struct {
 	decoded   record.Record // the current record, with its value as JSON
 	evaluated int           // bytes of the values that were evaluated
 	succeeded bool          // at least one evaluation did not fail
+
+	lenient  cel.Program // see checkTypes; nil until it is needed
+	mismatch error
 }
 
 // prefilterAfter is how many bytes are evaluated in full before a missing substring is enough
@@ -46,6 +50,7 @@ var errNoBoolean = errors.New("the expression did not return true or false")
 // Match reports whether r matches. An error means that the expression failed on this record,
 // which the caller skips and counts. Neither result refers to the memory of r.
 func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
+	f.mismatch = nil
 	if f.query.HasKey && (r.Key == nil || !bytes.Equal(r.Key, f.query.Key)) {
 		return false, nil
 	}
@@ -72,13 +77,12 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	}
 	f.evaluated += len(r.Value)
 	if where.fast != nil {
-		switch where.fast(&f.vars) {
-		case yes:
-			f.succeeded = true
-			return true, nil
-		case no:
-			f.succeeded = true
-			return false, nil
+		switch got := where.fast(&f.vars); got {
+		case yes, no:
+			if f.succeeded = true; f.vars.nearMiss {
+				f.checkTypes(got == yes)
+			}
+			return got == yes, nil
 		case failed:
 			return false, f.vars.err
 		}
@@ -91,7 +95,10 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	if !ok {
 		return false, errNoBoolean
 	}
-	f.succeeded = true
+	// Without a sign of a near miss, the second evaluation would double the time of a long search.
+	if f.succeeded = true; f.vars.nearMiss || !f.prefiltering() {
+		f.checkTypes(bool(matched))
+	}
 	return bool(matched), nil
 }
 

@@ -284,6 +284,9 @@ func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool
 		if runes != "" {
 			c.altSpelling = new(escapesOf(runes))
 		}
+		if how == anchorBoth && runes != "" && spelled([]byte(literal)) != nil {
+			c.altSpelling = &bareSpelling{newNeedle(strings.ToLower(literal)), c.altSpelling}
+		}
 		literal = text
 	case inAll:
 		literal = linePart(literal)

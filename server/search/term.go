@@ -94,6 +94,9 @@ func termOf(e ast.Expr) (t Term, ok bool) {
 			return t, false
 		}
 		for _, literal := range literals {
+			if t.path.root == "json" {
+				literal = unquoted(literal) // so that a Filter sees a near miss
+			}
 			value, ok := appendScalar(nil, literal)
 			if !ok {
 				return t, false
@@ -162,10 +165,15 @@ func (p *Probe) Value(t *Term) (value []byte, found bool) {
 	}
 	switch raw := &p.vars.raw; raw.kind {
 	case isQuoted:
-		if bytes.IndexByte(raw.text, '\\') >= 0 {
-			return []byte(unquote(raw.text)), true
+		text := raw.text
+		if bytes.IndexByte(text, '\\') >= 0 {
+			text = []byte(unquote(text))
 		}
-		return raw.text, true
+		meant := spelled(text)
+		if meant == nil {
+			return text, true
+		}
+		p.value, _ = appendScalar(p.value[:0], meant)
 	case isBytes, isNull, isNested:
 		return raw.text, true
 	case isTrue, isFalse:
@@ -181,9 +189,10 @@ func (p *Probe) Rejects(e *Expression) (rejected bool, failure error) {
 	if e == nil || e.fast == nil {
 		return false, nil
 	}
+	p.vars.nearMiss = false
 	got := e.fast(&p.vars)
 	if got == failed && !OverLimit(p.vars.err) {
 		return true, p.vars.err
 	}
-	return got == no, nil
+	return got == no && !p.vars.nearMiss, nil
 }

@@ -62,7 +62,9 @@ declare namespace API {
   interface TopicPage { records: Record[]; cursor: string; more?: boolean }
   // Where a read resumes: at a cursor for all partitions, or at an offset for one.
   interface Position { cursor?: string; next_offset?: number }
-  interface Search { scanned_records: number; left_records: number; failed: number; first_failure?: string }
+  interface Search {
+    scanned_records: number; left_records: number; failed: number; first_failure?: string; type_mismatch?: string;
+  }
 
   interface GroupSummary {
     group: string; lag: number; members?: number; topics: string[]; committed?: number; error?: string;

@@ -67,6 +67,7 @@ type SearchStats struct {
 	Records, Bytes int64
 	Failed         int64 // records that could not be evaluated
 	FirstFailure   string
+	Mismatch       string // the first of search.Filter.Mismatch
 }
 
 // SearchStats must be called only if Options.Searches is true.
@@ -281,6 +282,9 @@ func (r *Reader) matches(ps *partitionState, rec *record.Record) bool {
 	found, err := ps.filter.Match(ps.partition, rec)
 	if r.opts.Decoder != nil && r.opts.Decoder.Used() {
 		s.checkDecodeTime()
+	}
+	if mismatch := ps.filter.Mismatch(); mismatch != nil && s.Mismatch == "" {
+		s.Mismatch = fmt.Sprintf("%s/%d offset %d: %v", ps.topic.Name, ps.partition, rec.Offset, mismatch)
 	}
 	if err == nil {
 		return found

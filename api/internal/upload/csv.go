@@ -3,21 +3,44 @@ package upload
 import (
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
 
-// readCSV calls read while the body is replaced by the JSON of its rows, which are then events like any others.
-func (st *stream) readCSV(read func() error) error {
-	body := st.R.Body
-	st.R.Body = io.NopCloser(server.NewCSVReader(body, server.CSVOptions{
+// The query parameters that choose the types of cells.
+const InferTypesParam, StringColumnsParam = "infer_types", "string_columns"
+
+func (st *stream) csvOptions() (o server.CSVOptions, err error) {
+	o = server.CSVOptions{
 		Delimiter: st.Events.Delimiter, KeyColumn: st.Events.KeyField, Reserve: st.reserve,
 		MaxRowBytes: max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes),
-	}))
-	err := read()
+	}
+	query := st.R.URL.Query()
+	if query.Has(InferTypesParam) {
+		o.InferTypes, err = request.ParseBool(InferTypesParam, query.Get(InferTypesParam))
+	}
+	if query.Has(StringColumnsParam) && err == nil {
+		if o.StringColumns = strings.Split(query.Get(StringColumnsParam), ","); !o.InferTypes {
+			err = problem.InvalidParameter(StringColumnsParam, "requires %s=true; without it, every cell is a string", InferTypesParam)
+		}
+	}
+	return o, err
+}
+
+// readCSV calls read while the body is replaced by the JSON of its rows, which are then events like any others.
+func (st *stream) readCSV(read func() error) error {
+	o, err := st.csvOptions()
+	if err != nil {
+		return err
+	}
+	body := st.R.Body
+	st.R.Body = io.NopCloser(server.NewCSVReader(body, o))
+	err = read()
 	st.R.Body = body
 	invalid, ok := errors.AsType[*server.CSVError](err)
 	if !ok {

@@ -3,6 +3,7 @@ import {useState} from 'preact/hooks';
 import {mapConcurrently} from '../api/bulk.js';
 import {del, get} from '../api/client.js';
 import {Records} from '../records/page.js';
+import {ImportCSV} from '../records/import.js';
 import {Produce} from '../records/produce.js';
 import {searchOf} from '../records/search/query.js';
 import {Loaded, NameHeading, Tabs} from '../ui/components.js';
@@ -65,16 +66,20 @@ function Actions(/** @type {{name: string, query: UI.Query, topic?: API.Topic, c
   const mirrored = Boolean(topic?.configs['chronik.mirror']);
   const busy = query.tail || searchOf(query); // then Stop is the main button
   const tooltip = topic?.internal ? 'Chronik manages this internal topic' : '';
+  const writeTooltip = mirrored ? 'The topic is a read-only mirror' : tooltip;
   return html`
     <${GuardedButton} needs=${['Delete', 'Topic', name]} class="danger" disabled=${disabled} title=${tooltip}
       onClick=${() => setOpen('delete')}>Delete<//>
     <${GuardedButton} needs=${['Delete', 'Topic', name]} disabled=${disabled} title=${tooltip}
       onClick=${() => setOpen('empty')}>Empty<//>
+    <${GuardedButton} needs=${['Write', 'Topic', name]} disabled=${disabled || mirrored} title=${writeTooltip}
+      onClick=${() => setOpen('import')}>Import CSV<//>
     <${GuardedButton} needs=${['Write', 'Topic', name]} class=${busy || mirrored ? '' : 'main'}
-      disabled=${disabled || mirrored} title=${mirrored ? 'The topic is a read-only mirror' : tooltip}
+      disabled=${disabled || mirrored} title=${writeTooltip}
       onClick=${() => setOpen('produce')}>Write a record<//>
     ${open === 'delete' && html`<${DeleteTopic} topic=${topic} close=${close} />`}
     ${open === 'empty' && html`<${EmptyTopic} topic=${topic} close=${close} />`}
+    ${open === 'import' && html`<${ImportCSV} topic=${topic} close=${close} />`}
     ${open === 'produce' && html`<${Produce} topic=${topic} close=${close} />`}`;
 }
 

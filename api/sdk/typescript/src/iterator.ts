@@ -119,6 +119,7 @@ function addStats(total: Wire["Search"] | undefined, page: Wire["Search"]): Wire
   return {
     ...page,
     ...(total.first_failure && { first_failure: total.first_failure }),
+    ...(total.type_mismatch && { type_mismatch: total.type_mismatch }),
     scanned_records: total.scanned_records + page.scanned_records,
     scanned_bytes: total.scanned_bytes + page.scanned_bytes,
     failed: total.failed + page.failed,

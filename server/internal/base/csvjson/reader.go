@@ -1,5 +1,5 @@
 // Package csvjson converts CSV, as spreadsheets save it, to one JSON object per row. The first row
-// names the fields, and every cell is a string. The HTTP API and the command line share it.
+// names the fields, and every cell is a string unless types are inferred. The HTTP API and the command line share it.
 //
 // The output depends only on the bytes of the input, not on how they arrive. It must not change
 // between releases, because a retried upload is recognized by the digests of its records.
@@ -38,6 +38,9 @@ type Options struct {
 	Delimiter   Delimiter // 0: detected in the header
 	KeyColumn   string    // if it is not empty, the header must have it
 	MaxRowBytes int
+	// InferTypes keeps numbers and booleans, and makes empty cells null, except in the StringColumns, which the header must have.
+	InferTypes    bool
+	StringColumns []string
 	// Reserve is asked before a long row takes more memory, and its error ends the input. It may be nil.
 	Reserve func(bytes int) error
 }
@@ -59,7 +62,7 @@ const rowCopies = 6
 
 // NewReader returns a Reader of in, which is UTF-8, or UTF-16 with a byte order mark.
 func NewReader(in io.Reader, o Options) *Reader {
-	r := &Reader{rows: rowBuffer{in: in, maxBytes: o.MaxRowBytes}, table: table{delimiter: o.Delimiter, keyColumn: o.KeyColumn}}
+	r := &Reader{rows: rowBuffer{in: in, maxBytes: o.MaxRowBytes}, table: table{delimiter: o.Delimiter, options: o}}
 	if o.Reserve != nil {
 		r.rows.grow = func(n int) error { return o.Reserve(rowCopies * n) }
 	}

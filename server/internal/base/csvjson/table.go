@@ -20,8 +20,9 @@ const maxHeaderBytes, maxColumns = 64 << 10, 4096
 type table struct {
 	delimiter Delimiter // 0 before the header, and if that has none
 	padded    bool      // each delimiter of the header has a space after it, as in typed files
-	keyColumn string
+	options   Options
 	names     []string // without the unnamed columns at the end
+	typed     []bool   // by column: its types are inferred
 
 	row    bytes.Buffer // the input of parser
 	parser *csv.Reader
@@ -102,8 +103,15 @@ func (t *table) readHeader(row []byte) (err error) {
 			names[i], seen[name], t.names = name, true, names[:i+1]
 		}
 	}
-	if t.keyColumn != "" && !seen[t.keyColumn] {
-		return fmt.Errorf("the key field %.64q is not a column: the header has %.300s", t.keyColumn, fmt.Sprintf("%q", t.names))
+	if key := t.options.KeyColumn; key != "" && !seen[key] {
+		return fmt.Errorf("the key field %.64q is not a column: the header has %.300s", key, fmt.Sprintf("%q", t.names))
+	}
+	t.typed = slices.Repeat([]bool{t.options.InferTypes}, len(t.names))
+	for _, name := range t.options.StringColumns {
+		if name = strings.TrimSpace(name); !seen[name] {
+			return fmt.Errorf("the string column %.64q is not a column: the header has %.300s", name, fmt.Sprintf("%q", t.names))
+		}
+		t.typed[slices.Index(t.names, name)] = false
 	}
 	return nil
 }
@@ -136,9 +144,17 @@ func (t *table) appendObject(dst []byte, cells []string) []byte {
 	for i, cell := range cells {
 		if t.isField(i) {
 			dst = jsonscan.AppendEscaped(append(dst, before, '"'), []byte(t.names[i]))
-			dst = jsonscan.AppendEscaped(append(dst, `":"`...), []byte(cell))
-			dst, before = append(dst, '"'), ','
+			dst, before = appendCell(append(dst, `":`...), cell, t.typed[i]), ','
 		}
 	}
 	return append(dst, "}\n"...)
+}
+
+func appendCell(dst []byte, cell string, typed bool) []byte {
+	if typed {
+		if value := inferred(cell); value != "" {
+			return append(dst, value...)
+		}
+	}
+	return append(jsonscan.AppendEscaped(append(dst, '"'), []byte(cell)), '"')
 }

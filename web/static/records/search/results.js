@@ -33,7 +33,7 @@ export function SearchResults(/** @type {UI.RecordsView} */ {topic, partition, q
 // Progress also reports records for which the expression failed. If it fails for all, a field name is probably
 // wrong.
 function Progress(/** @type {ScanProgress & {stop: () => void}} */
-  {state, records, scanned, left, failed, failure, stop}) {
+  {state, records, scanned, left, failed, failure, mismatch, stop}) {
   const all = left === undefined ? undefined : scanned + left;
   const searching = state === 'searching';
   return html`
@@ -47,6 +47,7 @@ function Progress(/** @type {ScanProgress & {stop: () => void}} */
         <button type="button" class="stop" onClick=${stop}>■ Stop</button>`}
       <span class="unseen" role="status">${!searching && `${count(records.length)} found`}</span>
     </div>
+    ${mismatch && html`<p class="notice warn" data-mismatch>The search compares different types. ${mismatch}.</p>`}
     ${failed > 0 && html`<p class=${failed === scanned ? 'notice warn' : 'muted small'} data-unjudged=${failed}>
       ${failed === scanned ? 'The expression could not be evaluated for any record. Check the field names.'
         : `Skipped ${count(failed)} ${failed === 1 ? 'record' : 'records'} that could not be evaluated.`

@@ -12,6 +12,7 @@ import {recordId} from '../table.js';
  * @property {number} [left] Unknown until the first heartbeat or end line.
  * @property {number} failed The number of records for which the expression failed.
  * @property {string} [failure] The first of those errors.
+ * @property {string} [mismatch] The first comparison of a string with the number or boolean that it spells.
  * @property {UI.Problem} [problem]
  */
 
@@ -87,7 +88,7 @@ class Scan {
     this.#position = resumeQuery(status, this.options.query);
     this.#change({
       scanned: this.#before.scanned + scanned, left, failed: this.#before.failed + failed,
-      failure: this.progress.failure ?? failure,
+      failure: this.progress.failure ?? failure, mismatch: this.progress.mismatch ?? status.search.type_mismatch,
     });
   }
 

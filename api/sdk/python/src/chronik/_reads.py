@@ -132,6 +132,9 @@ class Read:
                 raise UnavailableError(f"the node ended the stream: {wire['reason']}", code="stream_ended", status=503, retryable=True)
             self.ended = True
         self.stats = wire.get("search", self.stats)
+        if (mismatch := wire.get("search", {}).get("type_mismatch")) and not self.warned:
+            self.warned = True
+            logger.warning("reading topic %s: %s", self.topic, mismatch)
         return self._advance(wire, wire.get("cursor") or event.id)
 
     def _advance(self, wire: dict[str, Any], cursor: str | None) -> Page:
