@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -69,9 +67,6 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := cmp.Or(json.Unmarshal(body, &spec), findNulls(nulls, "", body)); err != nil {
 		return err
 	}
-	if !jsontext.Value(body).IsValid(jsontext.AllowDuplicateNames(true)) { // U+FFFD has replaced something, so the URL would be for another key
-		return problem.Errorf(problem.CodeInvalidJSON, "the body has invalid UTF-8 or a lone surrogate; the key and the filter of a signed URL must be text")
-	}
 	spec.Topic = strings.TrimSpace(spec.Topic)
 	spec.Operation = cmp.Or(strings.ToLower(strings.TrimSpace(spec.Operation)), signRead)
 	if err := spec.check(s.limits.MaxKeyBytes); err != nil {
@@ -117,8 +112,11 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 }
 
 // warnings names the restrictions that are null, as after a failed lookup in the caller. They are
-// not rejected, because some JSON encoders send null for every field that is not set.
+// not rejected, because some JSON encoders send null for every field that is not set. Nor is U+FFFD, which a key may really have.
 func (b *signedURLSpecJSON) warnings(nulls map[string]bool) (warnings []string) {
+	if strings.Contains(deref(b.Key)+deref(b.Where), "\uFFFD") {
+		warnings = append(warnings, "key or where has U+FFFD, which replaces bytes that are not UTF-8; a URL cannot be signed for a binary key")
+	}
 	if b.Operation == signGetKey { // it requires a key, and takes no other restriction
 		return nil
 	}

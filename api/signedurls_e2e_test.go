@@ -301,8 +301,16 @@ func TestSignerChoosesTheSuccessStatus(t *testing.T) {
 	plain := signURL(t, n, `{"topic":"t","operation":"write"}`)
 	bad(t, n, "POST "+plain, []byte("a")).want(http.StatusCreated)
 	bad(t, n, "POST "+plain+"&success_status=200", []byte("a")).want(http.StatusForbidden)
-	for _, fields := range []string{`"success_status":200`, `"operation":"write","success_status":203`, "\"key\":\"\xff\"", `"key":"\udcff"`} {
+	for _, fields := range []string{`"success_status":200`, `"operation":"write","success_status":203`} {
 		bad(t, n, "POST /v1/signed-urls", []byte(`{"topic":"t",`+fields+`}`), asJSON).want(http.StatusBadRequest)
+	}
+}
+
+func TestSignedKeyThatIsNotUTF8HasAWarning(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	for _, key := range []string{"\xff", `\udcff`} {
+		bad(t, n, "POST /v1/signed-urls", []byte(`{"topic":"t","key":"`+key+`"}`), asJSON).wantWarnings("not UTF-8")
 	}
 }
 

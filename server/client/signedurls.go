@@ -31,7 +31,7 @@ type SignedURL struct {
 	URL       string    `json:"url"`
 	Path      string    `json:"path"` // with the query; valid at every node
 	ExpiresAt time.Time `json:"expires_at"`
-	// Warnings is nil unless the URL expires earlier than requested. The pointer keeps the struct comparable.
+	// Warnings say, for example, that the URL expires earlier than requested. The pointer keeps the struct comparable.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
 
