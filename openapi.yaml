@@ -590,6 +590,8 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -606,6 +608,8 @@ paths:
               schema: {$ref: '#/components/schemas/TopicPage'}
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/octet-stream:
@@ -721,6 +725,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -746,6 +752,8 @@ paths:
                 more: false
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/octet-stream:
@@ -971,6 +979,8 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -1001,6 +1011,8 @@ paths:
                 more: false
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/vnd.kafka.recordbatch.v2:
@@ -1621,12 +1633,14 @@ paths:
         - {$ref: '#/components/parameters/MaxBytes'}
         - name: format
           in: query
-          description: The response format. Overrides `Accept`. `ndjson` is not paginated.
-          schema: {type: string, enum: [json, ndjson]}
+          description: The response format. Overrides `Accept`. Only `json` is paginated.
+          schema: {type: string, enum: [json, ndjson, records, csv]}
         - {$ref: '#/components/parameters/Value'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The latest record of each key.
@@ -1646,6 +1660,8 @@ paths:
                 search: {scanned_records: 4, scanned_bytes: 420, left_records: 0, failed: 0}
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -5681,7 +5697,7 @@ components:
       in: query
       description: >-
         If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last
-        line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+        line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
       schema: {type: boolean} # no default: generated clients would send it, and older nodes reject unknown parameters
     MaxBytes:
       name: max_bytes
@@ -5737,7 +5753,24 @@ components:
 
         - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node
         shuts down.
-      schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages]}
+
+        - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
+
+        - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The
+        connection is aborted as for `value`.
+      schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages, records, csv]}
+    Columns:
+      name: columns
+      in: query
+      description: >-
+        With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`,
+        `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+      schema: {type: string}
+    Bom:
+      name: bom
+      in: query
+      description: With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+      schema: {type: boolean}
     RecordFormat:
       name: format
       in: query
@@ -5982,7 +6015,7 @@ components:
       schema: {type: string}
     Log-Search-Failed:
       description: >-
-        With `format=value`, the number of records that were skipped because `where` could not be evaluated. Absent if it
+        With the formats `value`, `records` and `csv`, the number of records that were skipped because `where` could not be evaluated. Absent if it
         is 0, and for a signed URL. A long response sends it as a trailer.
       schema: {type: integer}
   requestBodies:
@@ -6493,6 +6526,7 @@ components:
         more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
+        warnings: {type: array, items: {type: string}, description: Present if the search has a `type_mismatch`.}
     PartitionPosition:
       type: object
       required: [partition, next_offset, high_watermark, log_start_offset]
@@ -7045,8 +7079,8 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Present if `key`, `where` or `partition` was null, and so does not restrict the URL, or if the URL expires earlier than
-            `expires_in_seconds` asks.
+            Present if `key`, `where` or `partition` was null, and so does not restrict the URL, if `key` or `where` was not
+            UTF-8, or if the URL expires earlier than `expires_in_seconds` asks.
     PatternType:
       type: string
       description: >-

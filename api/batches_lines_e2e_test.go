@@ -139,7 +139,7 @@ func TestLinesOfText(t *testing.T) {
 		{"lines", "a\r\n\nb", 200, `{"results":[],"failed":0,"written":3}`, []string{"a\r", "", "b"}},
 		{"ended", "a\nb\n", 200, `{"results":[],"failed":0,"written":2}`, []string{"a", "b"}},
 		{"empty", "\n\n", 200, `{"results":[],"failed":0,"written":2}`, []string{"", ""}},
-		{"nothing", "", 200, `{"results":[],"failed":0,"written":0}`, nil},
+		{"nothing", "", 200, `{"results":[],"failed":0,"written":0,"warnings":["no record was written, because the body has none"]}`, nil},
 		{"json", "{\"end\":{}}\n\\u0061", 200, `"written":2}`, []string{`{"end":{}}`, `\u0061`}},
 		{"marked", "\xef\xbb\xbfa\n\xef\xbb\xbfb", 200, `"written":2}`, []string{"a", "b"}},
 		{"bytes", "a\xff\x00b\nc", 200, `"written":2}`, []string{"Yf8AYg==", "c"}},

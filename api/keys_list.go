@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 )
 
-var keysParamNames = []string{"prefix", "where", "cursor", "limit", "max_bytes", "format", "value", "strict", linearizable}
+var keysParamNames = []string{"prefix", "where", "cursor", "limit", "max_bytes", "format", "value", "strict", columnsParam, bomParam, linearizable}
 
 // listKeys lists the keys of a compacted topic, each with its latest record.
 func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
@@ -21,8 +21,9 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.format != response.JSON && p.format != response.NDJSON {
-		return problem.Errorf(problem.CodeNotAcceptable, "keys are listed as %s or %s, not %s", response.TypeJSON, response.TypeNDJSON, p.format)
+	if p.format != response.JSON && p.format != response.NDJSON && p.format != response.Records && p.format != response.CSV {
+		return problem.Errorf(problem.CodeNotAcceptable, "keys are listed as %s, %s or %s, not %s",
+			response.TypeJSON, response.TypeNDJSON, response.TypeCSV, p.format)
 	}
 	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {

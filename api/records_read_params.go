@@ -24,15 +24,15 @@ import (
 var (
 	partitionParamNames = []string{
 		"cursor", "offset", "from", "timestamp", "tail", "end", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable, write.KeySchemaParam,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", columnsParam, bomParam, linearizable, write.KeySchemaParam,
 	}
 	topicParamNames = []string{
 		"cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable, write.KeySchemaParam,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", columnsParam, bomParam, linearizable, write.KeySchemaParam,
 	}
 	topicsParamNames = []string{
 		"topics", "cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "strict", linearizable,
+		"isolation", "clamp", "format", "follow", "value", "strict", columnsParam, bomParam, linearizable,
 	}
 	// orderNames are the values of the parameter order, by read.Order.
 	orderNames = [...]string{"", "time", "newest"}
@@ -42,6 +42,8 @@ const (
 	fromEarliest = "earliest"
 	fromLatest   = "latest"
 	lastEventID  = "Last-Event-ID"
+	columnsParam = "columns"
+	bomParam     = "bom"
 	// linearizable is the parameter of reads that must see every write acknowledged before them.
 	linearizable = "linearizable"
 )
@@ -65,6 +67,11 @@ type readParams struct {
 	encoding   write.Encoding // of Query.Key
 	topicID    *server.TopicID
 	topics     []string
+
+	// For format=csv.
+	columnList string
+	columns    server.CSVColumns
+	bom        bool
 }
 
 // parseRead parses and validates the query, Accept and Last-Event-ID.
@@ -76,7 +83,9 @@ func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*
 	}
 	if !p.formatSet {
 		f, err := response.Negotiate(r.Header["Accept"])
-		if err != nil {
+		if err != nil && strings.HasPrefix(r.Header.Get("Accept"), response.TypeCSV) { // never preferred to another type
+			f = response.CSV
+		} else if err != nil {
 			return nil, err
 		}
 		if p.format = f; p.follow && f == response.JSON { // a page cannot be followed
@@ -90,10 +99,16 @@ func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*
 		}
 	}
 	p.Live = p.follow || p.format.IsEventStream()
-	p.ShortCursors = p.format == response.Value // the cursor is a response header, see response.HeaderRoom
+	p.ShortCursors = p.format.IsBare() // the cursor is a response header, see response.HeaderRoom
 	if p.format == response.JSON {
 		if p.MaxBytes = min(p.MaxBytes, s.limits.MaxReadBytes); p.MaxRecords == read.NoLimit {
 			p.MaxRecords = int64(s.limits.MaxReadRecords)
+		}
+	}
+	var err error
+	if p.format == response.CSV {
+		if p.columns, err = server.ParseCSVColumns(p.columnList, scope == read.SeveralTopics, p.value == recordjson.Decoded); err != nil {
+			return nil, problem.InvalidParameter(columnsParam, "%v", err)
 		}
 	}
 	return p, p.check()
@@ -103,6 +118,10 @@ func (p *readParams) check() error {
 	switch {
 	case p.follow && p.format != response.NDJSON && !p.format.IsEventStream():
 		return problem.InvalidParameter("follow", "requires format=ndjson (application/x-ndjson); text/event-stream always follows")
+	case p.format != response.CSV && p.columnList != "":
+		return problem.InvalidParameter(columnsParam, "requires format=csv")
+	case p.format != response.CSV && p.bom:
+		return problem.InvalidParameter(bomParam, "requires format=csv")
 	case p.format == response.JSON && p.MaxRecords > int64(p.limits.MaxReadRecords):
 		return problem.InvalidParameter("limit", "a JSON page has at most %d records; use NDJSON for more", p.limits.MaxReadRecords)
 	case p.value == recordjson.Decoded && p.format == response.RecordBatch:
@@ -211,6 +230,10 @@ func (p *readParams) Set(name, v string) (err error) {
 		p.follow, err = request.ParseBool(name, v)
 	case "strict":
 		p.strict, err = request.ParseBool(name, v)
+	case columnsParam:
+		p.columnList = v
+	case bomParam:
+		p.bom, err = request.ParseBool(name, v)
 	case "format":
 		p.format, err = response.ParseFormat(v)
 		p.formatSet = true

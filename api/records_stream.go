@@ -22,7 +22,7 @@ import (
 //	end        the stream has ended, with the reason and the position
 //	error      the stream has ended, with the problem
 //
-// Raw values cannot carry these: their position and failed records are headers or trailers, and an
+// The bare formats (value, records, csv) cannot carry these: their position and failed records are headers or trailers, and an
 // error or a shutdown aborts the connection, so that a partial result never looks complete. A strict
 // stream does both: it reports why it ends early, then aborts.
 type stream struct {
@@ -35,8 +35,10 @@ type stream struct {
 	strict       bool      // the client may not look at the last line
 	eventOpen    bool      // a "records" event is not finished yet
 	hasRecords   bool      // at least one was sent
+	lost         error     // records are missing from an export, which must therefore fail
 	undecoded    bool      // Log-Schema-Error is set
 	limitReached bool      // the last event id must not resume the stream
+	record       []byte    // as JSON, for a row of CSV
 	lastMessage  time.Time // of the last record or heartbeat
 
 	// For a search: when it last reported progress and flushed, and until when it waits for a first match.
@@ -66,7 +68,7 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	st.style.decoder = s.decoderFor(r.Context(), st.Writer, p.value, p.Decoder)
 	h := w.Header()
 	// A browser saves a download, and a cache stores a closed range, whatever its last line says.
-	st.strict = p.strict || p.format == response.Value || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
+	st.strict = p.strict || p.format.IsBare() || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
 		h.Get("Cache-Control") == cacheForever
 	switch {
 	case reader == nil:
@@ -75,7 +77,7 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 		if st.style.decoder == nil { // what is decoded depends on the caller's permissions
 			reader.ShareEncoding(st.style)
 		}
-	case p.format == response.Value:
+	case p.format.IsBare():
 		reader.OnGap(st.reportGapsInHeaders)
 		st.reportGapsInHeaders() // those found by Open
 	}
@@ -85,6 +87,12 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	if p.format.IsEventStream() {
 		st.Buf.B = appendRetry(st.Buf.B)
+	}
+	if p.bom {
+		st.Buf.B = append(st.Buf.B, "\ufeff"...)
+	}
+	if p.format == response.CSV {
+		st.Buf.B = p.columns.AppendHeader(st.Buf.B)
 	}
 	return st
 }
@@ -96,7 +104,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	if st.search {
 		st.BeforeWrite = reader.PauseScan
 	}
-	if p.format == response.Value {
+	if p.format.IsBare() {
 		w.Header()["Trailer"] = []string{st.trailerName()}
 	}
 	n, err := st.next()
@@ -227,7 +235,7 @@ func (st *stream) throttle(delay time.Duration) error {
 func (st *stream) reportProgress() {
 	now := st.s.now()
 	switch {
-	case st.Format != response.Value && now.Sub(st.lastProgress) >= progressInterval:
+	case !st.Format.IsBare() && now.Sub(st.lastProgress) >= progressInterval:
 		st.heartbeat()
 		st.lastProgress = now
 	case st.Buffered() == 0 || now.Sub(st.lastFlush) < matchDelay:

@@ -38,6 +38,11 @@ func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size 
 			}
 			st.Buf.B = append(append(st.Buf.B, value...), '\n')
 		}
+	case response.CSV:
+		st.record = st.style.AppendRecord(st.record[:0], topic, partition, rec)
+		if st.Buf.B = st.p.columns.AppendRow(st.Buf.B, topic, st.record); cap(st.record) > response.FlushSize {
+			st.record = nil
+		}
 	case response.SSE:
 		if st.eventOpen {
 			st.Buf.B = append(st.Buf.B, ',')
@@ -90,13 +95,18 @@ func (st *stream) reportGaps() {
 }
 
 func (st *stream) reportGapsInHeaders() {
-	st.addMissedHeaders(st.W.Header(), st.reader.TakeGaps(), st.Started)
+	gaps := st.reader.TakeGaps()
+	if len(gaps) > 0 && st.Format != response.Value && !st.p.Clamp { // few readers of a file see a header
+		st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "records of %s/%d were deleted before they were read; "+
+			"start again, or accept that with clamp=true", gaps[0].Topic, gaps[0].Partition)
+	}
+	st.addMissedHeaders(st.W.Header(), gaps, st.Started)
 	if !st.Started {
 		fitMissedHeaders(st.r, st.W.Header())
 	}
 }
 
-// setHeaderOrTrailer reports what raw values have no place for. It is short, so Log-Missed lines make room for it.
+// setHeaderOrTrailer reports what a bare stream has no place for. It is short, so Log-Missed lines make room for it.
 func (st *stream) setHeaderOrTrailer(name, value string) {
 	h := st.W.Header()
 	if st.Started {
@@ -116,10 +126,13 @@ func (st *stream) heartbeat() {
 func (st *stream) end(reason string) {
 	early := reason == recordjson.EndShutdown || reason == recordjson.EndSlowReader
 	switch {
-	case st.Format == response.Value && early:
-		st.fail(server.ErrShuttingDown) // values are never live, so no reader is too slow
+	case st.lost != nil:
+		st.fail(st.lost)
 		return
-	case st.Format == response.Value:
+	case st.Format.IsBare() && early:
+		st.fail(server.ErrShuttingDown) // such a stream is never live, so no reader is too slow
+		return
+	case st.Format.IsBare():
 		st.endValues()
 		return
 	}
@@ -135,7 +148,7 @@ func (st *stream) end(reason string) {
 	}
 }
 
-// endValues completes a stream of raw values. Their position is a header if nothing was sent yet.
+// endValues completes a bare stream. Its position is a header if nothing was sent yet.
 func (st *stream) endValues() {
 	st.Acquire()
 	if st.search && !st.hideSearch {
@@ -197,12 +210,12 @@ func (st *stream) control(name, reason string) {
 func (st *stream) fail(err error) {
 	st.Acquire()
 	switch err = st.s.readProblem(err); {
-	case st.Format == response.Value && !st.Started:
+	case st.Format.IsBare() && !st.Started:
 		delete(st.W.Header(), "Trailer")
 		delete(st.W.Header(), logSchemaError)
 		problem.Write(st.W, st.r, err)
 		return
-	case st.Format == response.Value:
+	case st.Format.IsBare():
 		middleware.NoteError(st.W, err) // the body cannot carry it
 		middleware.ReportError(st.W, st.r, err)
 	case st.Format.IsEventStream():

@@ -392,6 +392,8 @@ func TestPartialReadNeverLooksComplete(t *testing.T) {
 			aborted  bool
 		}{
 			{"format=value", "", true},
+			{"format=records", "", true},
+			{"format=csv", "", true},
 			{"format=ndjson", "", false},
 			{"format=ndjson&strict=true", "", true},
 			{"format=ndjson", "yes", true},
@@ -412,7 +414,7 @@ func TestPartialReadNeverLooksComplete(t *testing.T) {
 			body, err := io.ReadAll(resp.Body)
 			_ = resp.Body.Close()
 			if resp.StatusCode != http.StatusOK || (err != nil) != tt.aborted ||
-				tt.query != "format=value" && !strings.Contains(string(body), "\n"+last) {
+				strings.Contains(tt.query, "ndjson") != strings.Contains(string(body), "\n"+last) {
 				t.Errorf("%s, %+v: %s, error %v, ends with %q", cause, tt, resp.Status, err, body[max(0, len(body)-300):])
 			}
 		}

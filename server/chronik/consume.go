@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/base/csvjson"
 	"github.com/chroniklog/chronik/server/when"
 )
 
 // ConsumeCmd reads records.
 type ConsumeCmd struct {
-	Remote       `embed:""`
+	Remote       `embed:"" set:"outputs=text,json,csv" set:"output_names=text, json or csv"`
 	Topics       []string    `arg:"" name:"topic" help:"Topics to read."`
 	From         string      `name:"from" default:"earliest" placeholder:"WHERE" help:"Start position: earliest (the default), latest, an offset, -N for the last N records of each partition, or a time."`
 	Since        string      `name:"since" placeholder:"TIME" help:"Start at this time: 2026-01-31 or '2026-01-31 12:00' in your time zone, or 2h for two hours ago."`
@@ -31,6 +32,7 @@ type ConsumeCmd struct {
 	Delimiter    string      `name:"delimiter" short:"d" default:"\\n" placeholder:"TEXT" help:"Text to print after each value. Accepts Go escape sequences. Default: a line feed."`
 	Exact        bool        `name:"exact" short:"x" help:"Print the exact bytes of each value, with no delimiter."`
 	KeySeparator string      `name:"key-separator" short:"K" placeholder:"TEXT" help:"Print the key and this text before each value."`
+	Columns      string      `name:"columns" placeholder:"NAMES" help:"Columns for --output csv, such as offset,key,customer.id. Default: the fields of the record."`
 	Quiet        bool        `name:"quiet" short:"q" help:"Print only errors to stderr."`
 	Retry        `embed:""`
 }
@@ -40,7 +42,8 @@ func (ConsumeCmd) Help() string {
 	return `Prints each value on its own line, in order within each partition, and stops at the end of
 the topic unless you add --follow. A tombstone prints nothing. With --output json, each line
 is one record as the HTTP API returns it: partition, offset, timestamp, key, value, headers,
-and the topic if you read several.
+and the topic if you read several. With --output csv, each row has those fields or the
+--columns, and text that a spreadsheet would run as a formula gets an apostrophe.
 
 With --follow, partitions that are added later are read from their beginning. Without --group,
 the command fails if a topic is deleted or re-created.
@@ -66,6 +69,7 @@ Examples:
     chronik consume greetings
     chronik consume orders --follow --from latest --output json
     chronik consume orders payments --follow --output json
+    chronik consume orders --output csv --columns timestamp,key,total > orders.csv
     chronik consume orders --from -10
     chronik consume orders --since '2026-01-31 12:00' --until '2026-01-31 12:15'
     chronik consume orders --where 'json.customer.id == "c17"' --since 2h
@@ -115,6 +119,9 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 		out: bufio.NewWriterSize(streams.Out, 256<<10), format: format, limit: int64(c.Limit), full: cancel,
 		progress: newProgress(streams, "records", c.Quiet || isTerminal(streams.Out)), warnings: streams.Err,
 	}
+	if format.columns != nil {
+		_, _ = sink.out.Write(format.columns.AppendHeader(nil)) // Flush reports an error
+	}
 	r := &reader{api: api, cmd: c, start: start, sink: sink, streams: streams, patience: patience}
 	switch {
 	case c.Group != "":
@@ -146,6 +153,15 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 // format is the form of one record of the output.
 func (c ConsumeCmd) format() (format, error) {
 	f := format{json: c.JSON(), decoded: c.Decode, topics: len(c.Topics) > 1, keySeparator: c.KeySeparator}
+	switch {
+	case c.Output == "csv":
+		var err error
+		if f.columns, err = csvjson.ParseColumns(c.Columns, f.topics, c.Decode); err != nil {
+			return f, usagef("--columns: %v", err)
+		}
+	case c.Columns != "":
+		return f, usagef("--columns requires --output csv")
+	}
 	if c.Exact {
 		return f, nil
 	}

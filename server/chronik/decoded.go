@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -43,6 +44,16 @@ func (s *sink) summarizeUndecoded() {
 // writeDecoded writes a record of a decoded read.
 func writeDecoded(w io.Writer, r *client.GroupRecord, withTopic bool) error {
 	return encodeJSON(w, recordFields(r, withTopic))
+}
+
+// writeDecodedRow is writeDecoded for CSV.
+func (s *sink) writeDecodedRow(r *client.GroupRecord) error {
+	var line bytes.Buffer
+	if err := writeDecoded(&line, r, false); err != nil {
+		return err
+	}
+	_, err := s.out.Write(s.format.columns.AppendRow(s.line[:0], r.Topic, line.Bytes()))
+	return err
 }
 
 // recordFields returns a value whose JSON has the fields that the HTTP API gives a record.

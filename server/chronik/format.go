@@ -5,12 +5,14 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/base/csvjson"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // format is how consume prints a record.
 type format struct {
 	json         bool
+	columns      csvjson.Columns // nil unless the output is CSV
 	decoded      bool
 	topics       bool // there are several: JSON tells which
 	delimiter    string
@@ -20,6 +22,8 @@ type format struct {
 // append appends one printed record to dst.
 func (f format) append(dst []byte, topic string, partition int32, r *record.Record) []byte {
 	switch {
+	case f.columns != nil:
+		return f.columns.AppendRow(dst, topic, appendJSON([]byte("{"), partition, r))
 	case f.json && f.topics:
 		dst = client.AppendBytes(append(dst, `{"topic":`...), []byte(topic), "")
 		return appendJSON(append(dst, ','), partition, r)

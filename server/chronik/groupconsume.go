@@ -209,9 +209,12 @@ func (s *sink) page(records []client.GroupRecord) error {
 			return err
 		}
 		s.reportUndecoded(&records[i])
-		if s.format.json && s.format.decoded {
+		switch {
+		case s.format.json && s.format.decoded:
 			err = writeDecoded(s.out, &records[i], s.format.topics)
-		} else {
+		case s.format.columns != nil && s.format.decoded:
+			err = s.writeDecodedRow(&records[i])
+		default:
 			s.line = s.format.append(s.line[:0], records[i].Topic, records[i].Partition, &rec)
 			_, err = s.out.Write(s.line)
 		}

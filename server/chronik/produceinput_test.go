@@ -84,3 +84,16 @@ func TestNumberSearchInImportedCSV(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestConsumeAsCSV(t *testing.T) {
+	withNode(t)
+	must(t, "id,note\n1,=1+1\n2,\"a,b\"\n", "produce", "t", "--input", "csv", "--key-field", "id")
+	const want = "offset,key,note\n0,1,'=1+1\n1,2,\"a,b\"\n"
+	for _, flags := range []string{"", "--decode", "--where true", "--group g"} {
+		if got := must(t, "", strings.Fields("consume t -o csv --columns offset,key,note "+flags)...); got != want {
+			t.Errorf("%s: %q", flags, got)
+		}
+	}
+	refused(t, "requires --output csv", "consume", "t", "--columns", "key")
+	refused(t, "--output must be one of", "topic", "list", "-o", "csv")
+}

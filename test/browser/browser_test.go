@@ -71,6 +71,7 @@ func TestBrowser(t *testing.T) {
 		{"focused", (*site).focused},
 		{"curl", (*site).curl},
 		{"export", (*site).export},
+		{"import", (*site).importCSV},
 		{"kcat", (*site).kcat},
 		{"pictures", (*site).pictures},
 		{"dark", (*site).dark},

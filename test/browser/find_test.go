@@ -180,6 +180,34 @@ func (s *site) returned() {
 	s.await(`/\b2[01]\b/.test(document.querySelector("[data-back=origin]")?.innerText)`)
 }
 
+// importCSV imports a file without rows, one as strings and one with types, and finds only the last by a number.
+func (s *site) importCSV() {
+	s.topic("imported", 1)
+	s.show("topics/imported")
+	s.press("Import CSV")
+	upload := func(text, want string) {
+		s.await(fmt.Sprintf(`(() => {
+			const files = new DataTransfer(), input = document.querySelector("input[name=file]");
+			files.items.add(new File([%q], "a.csv"));
+			return input && (input.files = files.files).length;
+		})()`, text))
+		s.press("Import")
+		s.awaitText(want)
+	}
+	upload("id,note\n", "only a header row")
+	upload("id,note\n1,a\n2,b\n", "Records written: 2.")
+	s.await(`document.querySelector("[name=infer_types]").click() ?? true`)
+	upload("id,note\n2,=c\n", "Records written: 1.")
+	s.press("Close")
+	s.show("topics/imported?where=json.id%3D%3D2&cols=note")
+	s.awaitRows("0/2", "0/2", 1)
+	s.awaitText(`the string "2" does not equal the number 2`)
+	got := s.call("GET", value[string](s.tab, `document.querySelector("[data-export-csv]").getAttribute("href")`), "")
+	if !strings.HasPrefix(got, "\ufeffpartition,offset,timestamp,key,value,json.note\n0,2,") || !strings.HasSuffix(got, ",'=c\n") {
+		s.t.Errorf("the export is %q", got)
+	}
+}
+
 // export downloads what the page shows and all after it.
 func (s *site) export() {
 	s.show("topics/pages?offset=60")
@@ -187,8 +215,7 @@ func (s *site) export() {
 	s.await(`document.querySelector("[data-export]").download === "pages-0.ndjson"`)
 	target := value[string](s.tab, `document.querySelector("[data-export]").getAttribute("href")`)
 	lines := strings.Split(strings.TrimSpace(s.call("GET", target, "")), "\n")
-	if len(lines) != 62 || !strings.Contains(lines[0], `"offset":60,`) || !strings.Contains(lines[60], `"offset":120,`) ||
-		!strings.Contains(lines[61], `"reason":"tail"`) {
+	if len(lines) != 61 || !strings.Contains(lines[0], `"offset":60,`) || !strings.Contains(lines[60], `"offset":120,`) {
 		s.t.Errorf("%d lines, from %.300s to %.300s", len(lines), lines[0], lines[len(lines)-1])
 	}
 }

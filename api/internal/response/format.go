@@ -18,6 +18,8 @@ const (
 	RecordBatch               // record batches as stored
 	Value                     // values, each followed by a newline
 	Messages                  // server-sent events, one for each record
+	Records                   // NDJSON without control lines
+	CSV                       // a header, and one row per record
 )
 
 // Media types.
@@ -25,6 +27,7 @@ const (
 	TypeJSON        = "application/json"
 	TypeNDJSON      = "application/x-ndjson"
 	TypeText        = "text/plain"
+	TypeCSV         = "text/csv"
 	TypeOctetStream = "application/octet-stream"
 	TypeSSE         = "text/event-stream"
 	TypeRecordBatch = "application/vnd.kafka.recordbatch.v2"
@@ -37,10 +40,10 @@ const (
 const WarningHeader = "Log-Warning"
 
 // formatNames are the values of the query parameter format, by format.
-var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "messages"}
+var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "messages", "records", "csv"}
 
 // mediaTypes are the Content-Types of the formats.
-var mediaTypes = [...]string{TypeJSON, TypeNDJSON, typeSSEUTF8, TypeRecordBatch, TypeOctetStream, typeSSEUTF8}
+var mediaTypes = [...]string{TypeJSON, TypeNDJSON, typeSSEUTF8, TypeRecordBatch, TypeOctetStream, typeSSEUTF8, TypeNDJSON, TypeCSV + "; charset=utf-8"}
 
 // String returns the format's value of the query parameter format.
 func (f Format) String() string    { return formatNames[f] }
@@ -48,6 +51,9 @@ func (f Format) mediaType() string { return mediaTypes[f] }
 
 // IsEventStream reports whether the format uses server-sent events.
 func (f Format) IsEventStream() bool { return f == SSE || f == Messages }
+
+// IsBare reports whether the format is a stream without control messages.
+func (f Format) IsBare() bool { return f == Value || f == Records || f == CSV }
 
 // ETagSuffix distinguishes the ETags of the formats of one URL.
 func (f Format) ETagSuffix() string {

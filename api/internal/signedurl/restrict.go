@@ -60,7 +60,7 @@ func (c *Claims) optionalParams() []string {
 		return names
 	}
 	names := []string{
-		"clamp", "cursor", "end", "follow", "format", "from", "limit", "linearizable", "max_bytes", "min_bytes", "offset", "order",
+		"bom", "clamp", "columns", "cursor", "end", "follow", "format", "from", "limit", "linearizable", "max_bytes", "min_bytes", "offset", "order",
 		"strict", "tail", "timestamp", "topic_id", "until", "value", "wait",
 	}
 	if !keyed && !slices.Contains(c.Fixed, "where") { // the cost of a second filter could describe hidden records

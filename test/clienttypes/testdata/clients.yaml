@@ -207,7 +207,7 @@ python:
       names: BatchRecord.key_schema_error,key_schema_id,offset,schema_error,schema_id
     - &unrequested
       reason: A node sends these only for options and formats that the client does not use.
-      names: BatchResult.missing_keys,written BatchResultItem.last_offset,line QueuePage.results
+      names: BatchResult.missing_keys,warnings,written BatchResultItem.last_offset,line QueuePage.results
     - &counted
       reason: The client goes through the results one by one, in the order of the request.
       names: BatchResultItem.index QueueAckResults.failed

@@ -25,6 +25,14 @@ function consumeFlags(/** @type {string} */ partition, /** @type {UI.Query} */ {
   ];
 }
 
+// csvColumns adds the fields that the table shows, except those inside another, which the API rejects.
+function csvColumns(/** @type {UI.Query} */ query) {
+  const paths = [...new Set(columnsOf(query))];
+  const outer = paths.filter((path) => !paths.some((other) => path.startsWith(other + '.')));
+  return outer.length ? ['partition,offset,timestamp,key,value', ...outer.map((path) => 'json.' + path)].join(',')
+    : undefined;
+}
+
 /** @typedef {Omit<UI.RecordsView, 'version'> & {reload: () => void, commands?: UI.Command[], fault?: string}} Props */
 
 // ActionsToolbar is Toolbar with these actions in its menu. commands are added to the curl commands.
@@ -35,6 +43,10 @@ export function ActionsToolbar(/** @type {Props} */ {topic, partition, query, to
   /** @type {UI.Params} */
   const {limit, max_bytes, ...begin} = search ? {...from.query, ...filter} : page.query;
   const whole = {...from, query: {...begin, format: 'ndjson'}}; // to the end
+  const exportAs = (/** @type {string} */ type, /** @type {UI.Params} */ params) => ({
+    name: `${topic.name}-${partition}.${type}`, href: url(path, {...from, query: {...begin, ...params}}),
+    title: `Download ${search ? 'all matches' : 'this page and all following pages'} as ${type.toUpperCase()}`,
+  });
   const equivalents = search
     ? [['Run this search', curl('GET', path, {...whole, stream: true})],
       // The CLI cannot stop at an offset.
@@ -52,9 +64,9 @@ export function ActionsToolbar(/** @type {Props} */ {topic, partition, query, to
   return html`
     <${Toolbar} ...${{topic, partition, query, to, fault}} retry=${reload}>
       <button type="button" onClick=${reload}>Reload</button>
-      <${DownloadButton} class="button" data-export name=${`${topic.name}-${partition}.ndjson`}
-        title=${search ? 'Download all matches as NDJSON' : 'Download this page and all following pages as NDJSON'}
-        href=${url(path, {...whole, query: {...whole.query, strict: true}})}>Export<//>
+      <${DownloadButton} class="button" data-export ...${exportAs('ndjson', {format: 'records'})}>Export<//>
+      <${DownloadButton} class="button" data-export-csv
+        ...${exportAs('csv', {format: 'csv', value: 'decoded', bom: true, columns: csvColumns(query)})}>Export CSV<//>
       <${CurlButton} commands=${[...equivalents, ...commands]} />
       <button type="button" onClick=${() => setReplaying(true)}>Replay dead letters</button>
       <${ColumnsForm} columns=${columnsOf(query)}

@@ -26,13 +26,13 @@ export function ImportCSV(/** @type {UI.Dialog & {topic: API.Topic}} */ {topic, 
   const {act, busy, error} = useAction();
   const submit = async (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
-    const fields = new FormData(/** @type {HTMLFormElement} */ (event.target));
-    const text = (/** @type {string} */ name) => String(fields.get(name) ?? '').trim() || undefined;
+    const fields = Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target)));
+    const text = (/** @type {string} */ name) => String(fields[name] ?? '').trim() || undefined;
     const query = Object.fromEntries(['key_field', 'delimiter', 'infer_types', 'string_columns']
       .map((name) => [name, text(name)]));
     const address = url('/v1/topics/{topic}/batches', {vars: {topic: topic.name}, query});
     setResult(undefined);
-    const summary = await act(() => upload(address, /** @type {File} */ (fields.get('file')), key));
+    const summary = await act(() => upload(address, /** @type {File} */ (fields.file), key));
     setResult(summary);
     if (summary) setKey(newIdempotencyKey());
   };
@@ -52,8 +52,8 @@ export function ImportCSV(/** @type {UI.Dialog & {topic: API.Topic}} */ {topic, 
         ${infer && html`<${Field} label="Columns that stay strings" hint="Optional, for example zip,phone">
           <input name="string_columns" autocomplete="off" /><//>`}
         <${Notice} problem=${error} />
-        ${result && html`<p class=${'notice ' + (result.warnings || result.missing_keys ? 'warn' : 'good')} role="status">
-          Records written: ${count(result.written)}.
+        ${result && html`<p class=${result.warnings || result.missing_keys ? 'notice warn' : 'notice good'}
+          role="status">Records written: ${count(result.written)}.
           ${result.missing_keys && ` Without a key: ${count(result.missing_keys)}.`}
           ${result.warnings?.map((warning) => ` Warning: ${warning}.`)}</p>`}
         <footer>

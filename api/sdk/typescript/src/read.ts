@@ -219,7 +219,7 @@ export async function* followPages(transport: Transport, source: Source, options
 interface StreamEvent {
   type: string;
   id: string | undefined;
-  body: { records?: (Wire["Record"] | RecordSpan)[]; reason?: string; missed?: Wire["Missed"] };
+  body: { records?: (Wire["Record"] | RecordSpan)[]; reason?: string; missed?: Wire["Missed"]; search?: Wire["Search"] };
 }
 
 /** Returns the events of one connection. It never ends without an error. */

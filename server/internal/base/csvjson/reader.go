@@ -1,5 +1,6 @@
 // Package csvjson converts CSV, as spreadsheets save it, to one JSON object per row. The first row
-// names the fields, and every cell is a string unless types are inferred. The HTTP API and the command line share it.
+// names the fields, and every cell is a string unless types are inferred. The HTTP API and the command line share it. Columns (writer.go) converts
+// records to CSV.
 //
 // The output depends only on the bytes of the input, not on how they arrive. It must not change
 // between releases, because a retried upload is recognized by the digests of its records.
