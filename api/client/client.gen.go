@@ -674,10 +674,12 @@ func (e Acks) Valid() bool {
 
 // Defines values for Format.
 const (
+	FormatCsv         Format = "csv"
 	FormatJson        Format = "json"
 	FormatMessages    Format = "messages"
 	FormatNdjson      Format = "ndjson"
 	FormatRecordbatch Format = "recordbatch"
+	FormatRecords     Format = "records"
 	FormatSse         Format = "sse"
 	FormatValue       Format = "value"
 )
@@ -685,6 +687,8 @@ const (
 // Valid indicates whether the value is a known member of the Format enum.
 func (e Format) Valid() bool {
 	switch e {
+	case FormatCsv:
+		return true
 	case FormatJson:
 		return true
 	case FormatMessages:
@@ -692,6 +696,8 @@ func (e Format) Valid() bool {
 	case FormatNdjson:
 		return true
 	case FormatRecordbatch:
+		return true
+	case FormatRecords:
 		return true
 	case FormatSse:
 		return true
@@ -824,10 +830,12 @@ func (e ReadTopicsParamsIsolation) Valid() bool {
 
 // Defines values for ReadTopicsParamsFormat.
 const (
+	ReadTopicsParamsFormatCsv         ReadTopicsParamsFormat = "csv"
 	ReadTopicsParamsFormatJson        ReadTopicsParamsFormat = "json"
 	ReadTopicsParamsFormatMessages    ReadTopicsParamsFormat = "messages"
 	ReadTopicsParamsFormatNdjson      ReadTopicsParamsFormat = "ndjson"
 	ReadTopicsParamsFormatRecordbatch ReadTopicsParamsFormat = "recordbatch"
+	ReadTopicsParamsFormatRecords     ReadTopicsParamsFormat = "records"
 	ReadTopicsParamsFormatSse         ReadTopicsParamsFormat = "sse"
 	ReadTopicsParamsFormatValue       ReadTopicsParamsFormat = "value"
 )
@@ -835,6 +843,8 @@ const (
 // Valid indicates whether the value is a known member of the ReadTopicsParamsFormat enum.
 func (e ReadTopicsParamsFormat) Valid() bool {
 	switch e {
+	case ReadTopicsParamsFormatCsv:
+		return true
 	case ReadTopicsParamsFormatJson:
 		return true
 	case ReadTopicsParamsFormatMessages:
@@ -842,6 +852,8 @@ func (e ReadTopicsParamsFormat) Valid() bool {
 	case ReadTopicsParamsFormatNdjson:
 		return true
 	case ReadTopicsParamsFormatRecordbatch:
+		return true
+	case ReadTopicsParamsFormatRecords:
 		return true
 	case ReadTopicsParamsFormatSse:
 		return true
@@ -923,16 +935,22 @@ func (e ProduceBatchParamsLogHop) Valid() bool {
 
 // Defines values for ListKeysParamsFormat.
 const (
-	ListKeysParamsFormatJson   ListKeysParamsFormat = "json"
-	ListKeysParamsFormatNdjson ListKeysParamsFormat = "ndjson"
+	ListKeysParamsFormatCsv     ListKeysParamsFormat = "csv"
+	ListKeysParamsFormatJson    ListKeysParamsFormat = "json"
+	ListKeysParamsFormatNdjson  ListKeysParamsFormat = "ndjson"
+	ListKeysParamsFormatRecords ListKeysParamsFormat = "records"
 )
 
 // Valid indicates whether the value is a known member of the ListKeysParamsFormat enum.
 func (e ListKeysParamsFormat) Valid() bool {
 	switch e {
+	case ListKeysParamsFormatCsv:
+		return true
 	case ListKeysParamsFormatJson:
 		return true
 	case ListKeysParamsFormatNdjson:
+		return true
+	case ListKeysParamsFormatRecords:
 		return true
 	default:
 		return false
@@ -1202,10 +1220,12 @@ func (e ReadPartitionParamsIsolation) Valid() bool {
 
 // Defines values for ReadPartitionParamsFormat.
 const (
+	ReadPartitionParamsFormatCsv         ReadPartitionParamsFormat = "csv"
 	ReadPartitionParamsFormatJson        ReadPartitionParamsFormat = "json"
 	ReadPartitionParamsFormatMessages    ReadPartitionParamsFormat = "messages"
 	ReadPartitionParamsFormatNdjson      ReadPartitionParamsFormat = "ndjson"
 	ReadPartitionParamsFormatRecordbatch ReadPartitionParamsFormat = "recordbatch"
+	ReadPartitionParamsFormatRecords     ReadPartitionParamsFormat = "records"
 	ReadPartitionParamsFormatSse         ReadPartitionParamsFormat = "sse"
 	ReadPartitionParamsFormatValue       ReadPartitionParamsFormat = "value"
 )
@@ -1213,6 +1233,8 @@ const (
 // Valid indicates whether the value is a known member of the ReadPartitionParamsFormat enum.
 func (e ReadPartitionParamsFormat) Valid() bool {
 	switch e {
+	case ReadPartitionParamsFormatCsv:
+		return true
 	case ReadPartitionParamsFormatJson:
 		return true
 	case ReadPartitionParamsFormatMessages:
@@ -1220,6 +1242,8 @@ func (e ReadPartitionParamsFormat) Valid() bool {
 	case ReadPartitionParamsFormatNdjson:
 		return true
 	case ReadPartitionParamsFormatRecordbatch:
+		return true
+	case ReadPartitionParamsFormatRecords:
 		return true
 	case ReadPartitionParamsFormatSse:
 		return true
@@ -1469,10 +1493,12 @@ func (e ReadTopicParamsIsolation) Valid() bool {
 
 // Defines values for ReadTopicParamsFormat.
 const (
+	ReadTopicParamsFormatCsv         ReadTopicParamsFormat = "csv"
 	ReadTopicParamsFormatJson        ReadTopicParamsFormat = "json"
 	ReadTopicParamsFormatMessages    ReadTopicParamsFormat = "messages"
 	ReadTopicParamsFormatNdjson      ReadTopicParamsFormat = "ndjson"
 	ReadTopicParamsFormatRecordbatch ReadTopicParamsFormat = "recordbatch"
+	ReadTopicParamsFormatRecords     ReadTopicParamsFormat = "records"
 	ReadTopicParamsFormatSse         ReadTopicParamsFormat = "sse"
 	ReadTopicParamsFormatValue       ReadTopicParamsFormat = "value"
 )
@@ -1480,6 +1506,8 @@ const (
 // Valid indicates whether the value is a known member of the ReadTopicParamsFormat enum.
 func (e ReadTopicParamsFormat) Valid() bool {
 	switch e {
+	case ReadTopicParamsFormatCsv:
+		return true
 	case ReadTopicParamsFormatJson:
 		return true
 	case ReadTopicParamsFormatMessages:
@@ -1487,6 +1515,8 @@ func (e ReadTopicParamsFormat) Valid() bool {
 	case ReadTopicParamsFormatNdjson:
 		return true
 	case ReadTopicParamsFormatRecordbatch:
+		return true
+	case ReadTopicParamsFormatRecords:
 		return true
 	case ReadTopicParamsFormatSse:
 		return true
@@ -1739,6 +1769,9 @@ type BatchResult struct {
 	// MissingKeys The number of records written without a key because they lack the `key_field`. Absent if it is 0.
 	MissingKeys *int64            `json:"missing_keys,omitempty"`
 	Results     []BatchResultItem `json:"results"`
+
+	// Warnings Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks.
+	Warnings *[]string `json:"warnings,omitempty"`
 
 	// Written The number of records written. Present only in a summary response (`return=minimal`).
 	Written *int64 `json:"written,omitempty"`
@@ -3152,7 +3185,7 @@ type Queue struct {
 	// Expired Records that retention or a trim deleted before they were done.
 	Expired int64 `json:"expired"`
 
-	// FilterError Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause.
+	// FilterError Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied, or after a mismatch of types until 100 more records have matched. It names the first such partition, and the cause.
 	FilterError *string `json:"filter_error,omitempty"`
 	From        string  `json:"from"`
 
@@ -3778,6 +3811,9 @@ type RecordPage struct {
 
 	// Search The progress of a search since the start of this request.
 	Search *Search `json:"search,omitempty"`
+
+	// Warnings Present if the search has a `type_mismatch`.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // Recovery defines model for Recovery.
@@ -4164,6 +4200,9 @@ type Search struct {
 	// ScannedBytes The stored size of the scanned batches, in bytes.
 	ScannedBytes   int64 `json:"scanned_bytes"`
 	ScannedRecords int64 `json:"scanned_records"`
+
+	// TypeMismatch The first record whose result would differ if a string equaled the number or boolean that it spells, as `"2"` and 2. A JSON page also has it in `warnings`.
+	TypeMismatch *string `json:"type_mismatch,omitempty"`
 }
 
 // SecurityChange defines model for SecurityChange.
@@ -4199,7 +4238,7 @@ type SignedURL struct {
 	// Url The signed URL, with the scheme and `Host` of this request.
 	Url string `json:"url"`
 
-	// Warnings Present if `key`, `where` or `partition` was null, and so does not restrict the URL.
+	// Warnings Present if `key`, `where` or `partition` was null, and so does not restrict the URL, if `key` or `where` was not UTF-8, or if the URL expires earlier than `expires_in_seconds` asks.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
 
@@ -4225,6 +4264,9 @@ type SignedURLSpec struct {
 
 	// Schema For `write`, encode the values with this version of the topic's schema, or `latest`.
 	Schema *string `json:"schema,omitempty"`
+
+	// SuccessStatus For `write`, the status of every successful response, also for a duplicate: 200, 201, 202 or 204, which has no body. Use 200 for a sender that retries after any other status.
+	SuccessStatus *int32 `json:"success_status,omitempty"`
 
 	// Topic The topic. It need not exist yet.
 	Topic string `json:"topic"`
@@ -4548,7 +4590,7 @@ type TopicPage struct {
 	// Search The progress of a search since the start of this request.
 	Search *Search `json:"search,omitempty"`
 
-	// Warnings Present if compaction can make the next page skip records, because the topic has too many partitions for a cursor to hold their offsets.
+	// Warnings Present if compaction can make the next page skip records, because the topic has too many partitions for a cursor to hold their offsets, or if the search has a `type_mismatch`.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
 
@@ -4958,8 +5000,14 @@ type WriteRules struct {
 // Acks defines model for Acks.
 type Acks string
 
+// Bom defines model for Bom.
+type Bom = bool
+
 // Clamp defines model for Clamp.
 type Clamp = bool
+
+// Columns defines model for Columns.
+type Columns = string
 
 // Cursor defines model for Cursor.
 type Cursor = string
@@ -5379,6 +5427,8 @@ type ReadTopicsParams struct {
 	// - `messages`: like `sse`, with one event per record, for `EventSource.onmessage`.
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
+	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
 	Format *ReadTopicsParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -5392,8 +5442,14 @@ type ReadTopicsParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
+
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
+
+	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+	Bom *Bom `form:"bom,omitempty" json:"bom,omitempty"`
 
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -5485,6 +5541,12 @@ type ProduceBatchParams struct {
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
+	// InferTypes For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an exponent stays a string, and so does a number of 2^53 or more.
+	InferTypes *bool `form:"infer_types,omitempty" json:"infer_types,omitempty"`
+
+	// StringColumns With `infer_types`, the comma-separated names of the columns whose cells all stay strings.
+	StringColumns *string `form:"string_columns,omitempty" json:"string_columns,omitempty"`
+
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
@@ -5539,7 +5601,7 @@ type ListKeysParams struct {
 	// MaxBytes Approximate maximum size of the response, in bytes. At least one record is returned if any is available.
 	MaxBytes *MaxBytes `form:"max_bytes,omitempty" json:"max_bytes,omitempty"`
 
-	// Format The response format. Overrides `Accept`. `ndjson` is not paginated.
+	// Format The response format. Overrides `Accept`. Only `json` is paginated.
 	Format *ListKeysParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
@@ -5550,8 +5612,14 @@ type ListKeysParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
+
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
+
+	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+	Bom *Bom `form:"bom,omitempty" json:"bom,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
 	LogHop *ListKeysParamsLogHop `json:"Log-Hop,omitempty"`
@@ -5850,6 +5918,8 @@ type ReadPartitionParams struct {
 	// - `messages`: like `sse`, with one event per record, for `EventSource.onmessage`.
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
+	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
 	Format *ReadPartitionParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -5866,11 +5936,17 @@ type ReadPartitionParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
+
+	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+	Bom *Bom `form:"bom,omitempty" json:"bom,omitempty"`
 
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -6136,6 +6212,8 @@ type ReadTopicParams struct {
 	// - `messages`: like `sse`, with one event per record, for `EventSource.onmessage`.
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
+	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
 	Format *ReadTopicParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -6152,11 +6230,17 @@ type ReadTopicParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
+
+	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+	Bom *Bom `form:"bom,omitempty" json:"bom,omitempty"`
 
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -7135,7 +7219,7 @@ type ClientInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -7156,7 +7240,7 @@ type ClientInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -7177,7 +7261,7 @@ type ClientInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8741,7 +8825,7 @@ func (c *Client) EnsureTopic(ctx context.Context, topic TopicName, body EnsureTo
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8772,7 +8856,7 @@ func (c *Client) ProduceBatchWithBody(ctx context.Context, topic TopicName, para
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8803,7 +8887,7 @@ func (c *Client) ProduceBatch(ctx context.Context, topic TopicName, params *Prod
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -11412,6 +11496,30 @@ func NewReadTopicsRequest(server string, params *ReadTopicsParams) (*http.Reques
 
 		}
 
+		if params.Columns != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "columns", *params.Columns, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Bom != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "bom", *params.Bom, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -12161,6 +12269,30 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.InferTypes != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "infer_types", *params.InferTypes, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.StringColumns != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "string_columns", *params.StringColumns, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -12403,6 +12535,30 @@ func NewListKeysRequest(server string, topic TopicName, params *ListKeysParams) 
 		if params.Strict != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Columns != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "columns", *params.Columns, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Bom != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "bom", *params.Bom, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -13942,6 +14098,30 @@ func NewReadPartitionRequest(server string, topic TopicName, partition Partition
 
 		}
 
+		if params.Columns != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "columns", *params.Columns, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Bom != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "bom", *params.Bom, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -15176,6 +15356,30 @@ func NewReadTopicRequest(server string, topic TopicName, params *ReadTopicParams
 		if params.KeySchema != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Columns != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "columns", *params.Columns, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Bom != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "bom", *params.Bom, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -16635,7 +16839,7 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -16656,7 +16860,7 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -16677,7 +16881,7 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -21130,6 +21334,7 @@ type ReadTopicsResponse200Headers struct {
 	LogMissedOmitted *int
 	LogSchemaError   *string
 	LogSearchFailed  *int
+	LogWarning       *string
 }
 
 // ReadTopicsResponse429Headers the declared response headers of an HTTP 429 response for ReadTopics
@@ -22643,7 +22848,8 @@ func (r EnsureTopicResponse) ContentType() string {
 
 // ProduceBatchResponse200Headers the declared response headers of an HTTP 200 response for ProduceBatch
 type ProduceBatchResponse200Headers struct {
-	LogLeader *string
+	LogLeader  *string
+	LogWarning *string
 }
 
 // ProduceBatchResponse202Headers the declared response headers of an HTTP 202 response for ProduceBatch
@@ -24657,6 +24863,7 @@ type ReadPartitionResponse200Headers struct {
 	LogSchemaError   *string
 	LogSearchFailed  *int
 	LogStartOffset   *int
+	LogWarning       *string
 }
 
 // ReadPartitionResponse304Headers the declared response headers of an HTTP 304 response for ReadPartition
@@ -25969,6 +26176,7 @@ type ReadTopicResponse200Headers struct {
 	LogMissedOmitted *int
 	LogSchemaError   *string
 	LogSearchFailed  *int
+	LogWarning       *string
 }
 
 // ReadTopicResponse429Headers the declared response headers of an HTTP 429 response for ReadTopic
@@ -28552,7 +28760,7 @@ func (c *ClientWithResponses) EnsureTopicWithResponse(ctx context.Context, topic
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -28579,7 +28787,7 @@ func (c *ClientWithResponses) ProduceBatchWithBodyWithResponse(ctx context.Conte
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -28606,7 +28814,7 @@ func (c *ClientWithResponses) ProduceBatchWithResponse(ctx context.Context, topi
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
-// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -33211,6 +33419,13 @@ func ParseReadTopicsResponse(rsp *http.Response) (*ReadTopicsResponse, error) {
 			}
 			headers.LogSearchFailed = &value
 		}
+		if values := rsp.Header.Values("Log-Warning"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Warning", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogWarning = &value
+		}
 		response.Headers200 = &headers
 	case rsp.StatusCode == 429:
 		var headers ReadTopicsResponse429Headers
@@ -34709,6 +34924,13 @@ func ParseProduceBatchResponse(rsp *http.Response) (*ProduceBatchResponse, error
 			}
 			headers.LogLeader = &value
 		}
+		if values := rsp.Header.Values("Log-Warning"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Warning", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogWarning = &value
+		}
 		response.Headers200 = &headers
 	case rsp.StatusCode == 202:
 		var headers ProduceBatchResponse202Headers
@@ -34885,7 +35107,7 @@ func ParseListKeysResponse(rsp *http.Response) (*ListKeysResponse, error) {
 		response.ApplicationproblemJSON504 = &dest
 
 	case rsp.StatusCode == 200:
-		// Content-type (application/x-ndjson) unsupported
+		// Content-type (text/csv) unsupported
 
 	}
 
@@ -37078,6 +37300,13 @@ func ParseReadPartitionResponse(rsp *http.Response) (*ReadPartitionResponse, err
 			}
 			headers.LogStartOffset = &value
 		}
+		if values := rsp.Header.Values("Log-Warning"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Warning", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogWarning = &value
+		}
 		response.Headers200 = &headers
 	case rsp.StatusCode == 304:
 		var headers ReadPartitionResponse304Headers
@@ -38683,6 +38912,13 @@ func ParseReadTopicResponse(rsp *http.Response) (*ReadTopicResponse, error) {
 				return nil, err
 			}
 			headers.LogSearchFailed = &value
+		}
+		if values := rsp.Header.Values("Log-Warning"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Warning", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogWarning = &value
 		}
 		response.Headers200 = &headers
 	case rsp.StatusCode == 429:

@@ -31,6 +31,8 @@ export interface components {
              * @description The number of records written without a key because they lack the `key_field`. Absent if it is 0.
              */
             missing_keys?: number;
+            /** @description Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks. */
+            warnings?: string[];
         };
         /** @description The position of a stored record or record batch, or the error that it failed with. */
         BatchResultItem: {
@@ -592,7 +594,7 @@ export interface components {
              */
             oldest_ms: number;
             blocked?: components["schemas"]["QueueBlocked"];
-            /** @description Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause. */
+            /** @description Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied, or after a mismatch of types until 100 more records have matched. It names the first such partition, and the cause. */
             filter_error?: string;
             /** @description True if some partitions are unavailable. The counts then cover only the others. */
             incomplete?: boolean;
@@ -1181,6 +1183,8 @@ export interface components {
             failed: number;
             /** @description The first skipped record and the reason. */
             first_failure?: string;
+            /** @description The first record whose result would differ if a string equaled the number or boolean that it spells, as `"2"` and 2. A JSON page also has it in `warnings`. */
+            type_mismatch?: string;
         };
         SignedURL: {
             /** @description The signed URL, with the scheme and `Host` of this request. */
@@ -1192,7 +1196,7 @@ export interface components {
              * @description When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
              */
             expires_at: string;
-            /** @description Present if `key`, `where` or `partition` was null, and so does not restrict the URL. */
+            /** @description Present if `key`, `where` or `partition` was null, and so does not restrict the URL, if `key` or `where` was not UTF-8, or if the URL expires earlier than `expires_in_seconds` asks. */
             warnings?: string[];
         };
         SignedURLSpec: {
@@ -1218,6 +1222,11 @@ export interface components {
             keep_headers?: string[];
             /** @description For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request without it is rejected. */
             idempotency_header?: string;
+            /**
+             * Format: int32
+             * @description For `write`, the status of every successful response, also for a duplicate: 200, 201, 202 or 204, which has no body. Use 200 for a sender that retries after any other status.
+             */
+            success_status?: number;
             /**
              * Format: int64
              * @description The URL's lifetime, in seconds. Defaults to an hour.
@@ -1263,7 +1272,7 @@ export interface components {
             more?: boolean;
             search?: components["schemas"]["Search"];
             missed?: components["schemas"]["Missed"];
-            /** @description Present if compaction can make the next page skip records, because the topic has too many partitions for a cursor to hold their offsets. */
+            /** @description Present if compaction can make the next page skip records, because the topic has too many partitions for a cursor to hold their offsets, or if the search has a `type_mismatch`. */
             warnings?: string[];
             partitions: components["schemas"]["PartitionPosition"][];
         };

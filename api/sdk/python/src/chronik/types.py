@@ -633,6 +633,10 @@ class Search(TypedDict):
     """
     The first skipped record and the reason.
     """
+    type_mismatch: NotRequired[str]
+    """
+    The first record whose result would differ if a string equaled the number or boolean that it spells, as `"2"` and 2. A JSON page also has it in `warnings`.
+    """
 
 
 class SignedURL(TypedDict):
@@ -650,7 +654,7 @@ class SignedURL(TypedDict):
     """
     warnings: NotRequired[list[str]]
     """
-    Present if `key`, `where` or `partition` was null, and so does not restrict the URL.
+    Present if `key`, `where` or `partition` was null, and so does not restrict the URL, if `key` or `where` was not UTF-8, or if the URL expires earlier than `expires_in_seconds` asks.
     """
 
 

@@ -59,6 +59,7 @@ class _SignOptions(TypedDict, total=False):
     schema: SchemaVersion | None
     keep_headers: str | Sequence[str] | None
     idempotency_header: str | None
+    success_status: int | None
 
 
 class _Topic(Protocol):

@@ -283,6 +283,7 @@ class Topic:
         schema: SchemaVersion | None = None,
         keep_headers: str | Sequence[str] | None = None,
         idempotency_header: str | None = None,
+        success_status: int | None = None,
     ) -> types.SignedURL:
         """Return a URL that allows one operation without credentials, by default for an hour. It begins with this client's address.
 
@@ -291,6 +292,7 @@ class Topic:
         Args:
             keep_headers: For "write", store these request headers in the record, with their names in lower case.
             idempotency_header: For "write", require and keep this request header, and store only one record for each of its values.
+            success_status: For "write", respond with 200, 201, 202 or 204. Some senders retry unless they get 200.
         """
         if key is None:
             warnings.warn("sign(key=None) allows the records of every key: use topic.key(key).sign(), or omit key", stacklevel=2)
@@ -303,6 +305,7 @@ class Topic:
             key=None if key is OMITTED else key,
             keep_headers=None if keep_headers is None else names(keep_headers),
             idempotency_header=idempotency_header,
+            success_status=success_status,
             where=where,
             schema=None if schema is None else str(schema),
             expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)),
