@@ -339,16 +339,16 @@ func (s *secured) tail() {
 	saved := s.saves()
 	s.unfold("more")
 	s.do(chromedp.Evaluate[chromedp.Void](`const real = window.realFetch = fetch;
-		window.fetch = async (address, options) => (address.includes("format=ndjson")
+		window.fetch = async (address, options) => (address.includes("format=records")
 			? Response.json({code: "unknown_topic"}, {status: 404}) : real(address, options))`))
 	s.press("Export")
 	s.awaitText("unknown_topic") // a failed download shows the API's error
 	s.do(chromedp.Evaluate[chromedp.Void](`window.fetch = realFetch`))
 	s.press("Export")
-	if text := s.awaitFile(saved, "live-0.ndjson"); !strings.Contains(text, `"offset":14,`) || !strings.Contains(text, `"reason":"tail"`) {
+	if text := s.awaitFile(saved, "live-0.ndjson"); !strings.Contains(text, `"offset":14,`) || strings.Contains(text, `"end":`) {
 		s.t.Errorf("saved: %s", text)
 	}
 	s.await(`document.querySelector("[data-export]") && !performance.getEntriesByType("resource").some((e) =>
-		e.name.includes("format=ndjson") && e.decodedBodySize > 0)`)
+		e.name.includes("format=records") && e.decodedBodySize > 0)`)
 	s.do(chromedp.Navigate("about:blank")) // before the gate is closed for good
 }
