@@ -176,7 +176,7 @@ export class Stream {
       if (exchange.response.status === 204) return true;
       for await (const { type, id, body } of events(call, exchange)) {
         reportMissed(this.#report, body.missed, topic);
-        if (body.search?.type_mismatch) this.#transport.warnings.warn(`reading topic ${topic}: ${body.search.type_mismatch}`, `types ${topic} ${query["where"]}`);
+        if (body.search?.type_mismatch) this.#transport.warnings.warn(`reading topic ${topic}: ${body.search.type_mismatch}`, `types ${topic} ${this.#options.where ?? ""}`);
         if (id !== undefined) {
           // A stream that fails right after its first heartbeat has made no progress.
           if (id !== this.#cursor) this.retries.reset();
