@@ -204,7 +204,7 @@ func (s *secured) rights() {
 	s.await(`document.querySelectorAll("[data-row]").length === 1`)
 	s.press("orders")
 	s.await(`document.querySelector("[data-refused]")?.innerText.includes("chronik acl allow carol read topic:orders")`)
-	s.await(`document.querySelectorAll("[data-lacking=true]").length === 3`)
+	s.await(`document.querySelectorAll("[data-lacking=true]").length === 4`)
 	s.checkAccessibility("refused")
 	s.press("Write a record")
 	s.await(`document.querySelector("dialog")?.innerText.includes("chronik acl allow carol write topic:orders")`)
