@@ -306,12 +306,14 @@ func TestSignerChoosesTheSuccessStatus(t *testing.T) {
 	}
 }
 
-func TestSignedKeyThatIsNotUTF8HasAWarning(t *testing.T) {
+func TestSignedKeyThatIsNotUTF8IsReported(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t)
-	for _, key := range []string{"\xff", `\udcff`} {
-		bad(t, n, "POST /v1/signed-urls", []byte(`{"topic":"t","key":"`+key+`"}`), asJSON).wantWarnings("not UTF-8")
+	sign := func(key string) answer {
+		return bad(t, n, "POST /v1/signed-urls", []byte(`{"topic":"t","key":"`+key+`"}`), asJSON)
 	}
+	sign("\xff").problem(http.StatusBadRequest, "invalid_json")
+	sign(`\udcff`).wantWarnings("not UTF-8") // as Python encodes such a byte
 }
 
 func TestURLThatExpiresWithItsTokenHasAWarning(t *testing.T) {
