@@ -630,6 +630,8 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -640,11 +642,14 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/octet-stream:
@@ -762,6 +767,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -772,6 +779,7 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicPage'}
@@ -786,6 +794,8 @@ paths:
                 more: false
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/octet-stream:
@@ -829,8 +839,8 @@ paths:
         response is always the summary described under `Prefer: return=minimal`.
 
         - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as
-        strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with
-        400 `bad_request` and its `line`.
+        strings unless `infer_types` is set. Parameters, limits and the response are those of `format=value`. A malformed
+        row stops the upload with 400 `bad_request` and its `line`.
 
         - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires
         `partition`. The response has one result per batch.
@@ -895,6 +905,16 @@ paths:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
+        - name: infer_types
+          in: query
+          description: >-
+            For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an
+            exponent stays a string, and so does a number of 2^53 or more.
+          schema: {type: boolean}
+        - name: string_columns
+          in: query
+          description: With `infer_types`, the comma-separated names of the columns whose cells all stay strings.
+          schema: {type: string}
       requestBody:
         required: true
         content:
@@ -918,6 +938,7 @@ paths:
             after five seconds without input, or a minute after the first failure.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BatchResult'}
@@ -1002,6 +1023,8 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -1016,6 +1039,7 @@ paths:
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RecordPage'}
@@ -1031,6 +1055,8 @@ paths:
                 more: false
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
             text/event-stream:
               schema: {$ref: '#/components/schemas/EventStream'}
             application/vnd.kafka.recordbatch.v2:
@@ -1655,12 +1681,14 @@ paths:
         - {$ref: '#/components/parameters/MaxBytes'}
         - name: format
           in: query
-          description: The response format. Overrides `Accept`. `ndjson` is not paginated.
-          schema: {type: string, enum: [json, ndjson]}
+          description: The response format. Overrides `Accept`. Only `json` is paginated.
+          schema: {type: string, enum: [json, ndjson, records, csv]}
         - {$ref: '#/components/parameters/Value'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/Columns'}
+        - {$ref: '#/components/parameters/Bom'}
       responses:
         '200':
           description: The latest record of each key.
@@ -1680,6 +1708,8 @@ paths:
                 search: {scanned_records: 4, scanned_bytes: 420, left_records: 0, failed: 0}
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
+            text/csv:
+              schema: {type: string}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -5715,7 +5745,7 @@ components:
       in: query
       description: >-
         If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last
-        line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+        line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
       schema: {type: boolean} # no default: generated clients would send it, and older nodes reject unknown parameters
     MaxBytes:
       name: max_bytes
@@ -5771,7 +5801,24 @@ components:
 
         - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node
         shuts down.
-      schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages]}
+
+        - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
+
+        - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The
+        connection is aborted as for `value`.
+      schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages, records, csv]}
+    Columns:
+      name: columns
+      in: query
+      description: >-
+        With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`,
+        `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+      schema: {type: string}
+    Bom:
+      name: bom
+      in: query
+      description: With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
+      schema: {type: boolean}
     RecordFormat:
       name: format
       in: query
@@ -6010,9 +6057,14 @@ components:
         it describes the first such record and starts with `TOPIC/PARTITION@OFFSET`. It is a trailer if the response has
         already started.
       schema: {type: string}
+    Log-Warning:
+      description: >-
+        A warning for which the body has no place: that an upload has stored nothing, or the `type_mismatch` of a search.
+        A long response sends it as a trailer.
+      schema: {type: string}
     Log-Search-Failed:
       description: >-
-        With `format=value`, the number of records that were skipped because `where` could not be evaluated. Absent if it
+        With the formats `value`, `records` and `csv`, the number of records that were skipped because `where` could not be evaluated. Absent if it
         is 0, and for a signed URL. A long response sends it as a trailer.
       schema: {type: integer}
   requestBodies:
@@ -6506,6 +6558,11 @@ components:
           format: int64
           description: The number of records that were skipped because the expression could not be evaluated.
         first_failure: {type: string, description: The first skipped record and the reason.}
+        type_mismatch:
+          type: string
+          description: >-
+            The first record whose result would differ if a string equaled the number or boolean that it spells, as `"2"` and 2.
+            A JSON page also has it in `warnings`.
     Missed:
       type: array
       description: >-
@@ -6534,6 +6591,7 @@ components:
         more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
+        warnings: {type: array, items: {type: string}, description: Present if the search has a `type_mismatch`.}
     PartitionPosition:
       type: object
       required: [partition, next_offset, high_watermark, log_start_offset]
@@ -6560,7 +6618,7 @@ components:
           items: {type: string}
           description: >-
             Present if compaction can make the next page skip records, because the topic has too many partitions for a
-            cursor to hold their offsets.
+            cursor to hold their offsets, or if the search has a `type_mismatch`.
         partitions:
           type: array
           items: {$ref: '#/components/schemas/PartitionPosition'}
@@ -6658,6 +6716,12 @@ components:
           type: integer
           format: int64
           description: The number of records written without a key because they lack the `key_field`. Absent if it is 0.
+        warnings:
+          type: array
+          items: {type: string}
+          description: >-
+            Present if the body had no record, or was written as one record but looks like a file name or a file without its
+            line breaks.
     BatchResultItem:
       type: object
       description: The position of a stored record or record batch, or the error that it failed with.
@@ -7052,6 +7116,14 @@ components:
           description: >-
             For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request
             without it is rejected.
+        success_status:
+          type: integer
+          format: int32
+          minimum: 200
+          maximum: 204
+          description: >-
+            For `write`, the status of every successful response, also for a duplicate: 200, 201, 202 or 204, which has no body.
+            Use 200 for a sender that retries after any other status.
         expires_in_seconds:
           type: integer
           format: int64
@@ -7072,7 +7144,8 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Present if `key`, `where` or `partition` was null, and so does not restrict the URL.
+            Present if `key`, `where` or `partition` was null, and so does not restrict the URL, if `key` or `where` was not
+            UTF-8, or if the URL expires earlier than `expires_in_seconds` asks.
     PatternType:
       type: string
       description: >-
@@ -8231,7 +8304,8 @@ components:
           type: string
           description: >-
             Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot
-            be applied. It names the first such partition. The cause needs Read on the queue and on that topic.
+            be applied, or after a mismatch of types until 100 more records have matched. It names the first such partition.
+            The cause needs Read on the queue and on that topic.
         incomplete:
           type: boolean
           description: True if some partitions are unavailable. The counts then cover only the others.

@@ -102,3 +102,73 @@ func TestCSVWithSchemas(t *testing.T) {
 		t.Errorf("%q: %q", r.Key, r.Value)
 	}
 }
+
+func TestUploadNamesTheMistakeOfCurl(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const breaks, at, curl = "curl -d removes them", "put @ before its name", "curl/8.5.0"
+	for _, tt := range []struct {
+		mediaType, query, agent, body string
+		status                        int
+		want                          string
+	}{
+		{"text/csv", "", "", "id,name1,Ada2,Grace", 200, breaks},
+		{"text/csv", "", "", "my people.csv", 200, at},
+		{"text/csv", "", "", "id,name\n", 200, "only a header row"},
+		{"text/csv", "", "", "id,name\n1,Ada", 200, ""},
+		{"text/csv", "?key_field=id", "", "people.csv", 400, at},
+		{"text/csv", "", "", "id,a,b1,x,y2,x,z", 400, breaks},
+		{"text/csv", "", "", strings.Repeat("1,Ada", 20_000), 413, breaks},
+		{"text/plain", "", curl, "onetwo", 200, breaks},
+		{"text/plain", "", curl, "one\n", 200, ""},
+		{"text/plain", "", "", "one", 200, ""},
+		{"text/plain", "", "", "logs/app.log", 200, at},
+		{"text/plain", "", "", "", 200, "the body has none"},
+		{ndjson, "", curl, `{"value":"a"}{"value":"b"}`, 400, breaks},
+		{ndjson, "", curl, "records.ndjson", 400, at},
+		{ndjson, "?format=value", curl, `{"a":1}{"a":2}`, 200, ""},
+		{"application/json", "", curl, "records.json", 400, at},
+		{"application/json", "?format=value", curl, "events.json", 400, at},
+		{"application/json", "?format=value", curl, "[]", 200, ""},
+	} {
+		got := bad(t, n, "POST /v1/topics/t/batches"+tt.query, []byte(tt.body), header{"Content-Type", tt.mediaType}, header{"User-Agent", tt.agent})
+		switch got.want(tt.status); {
+		case tt.status != http.StatusOK:
+			wantInBody(t, got, tt.want)
+		case tt.want == "":
+			got.wantWarnings()
+		default:
+			got.wantWarnings(tt.want)
+		}
+	}
+	if got := postCSV(t, n, "", "people.csv", header{"Accept", ndjson}).want(http.StatusOK); !strings.Contains(got.Header.Get("Log-Warning"), at) {
+		t.Errorf("the headers are %v", got.Header)
+	}
+}
+
+func TestCSVWithInferredTypes(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const body = "id,zip,paid,note\n2,10115,TRUE,\n"
+	postCSV(t, n, "?string_columns=zip", body).problem(http.StatusBadRequest, "invalid_parameter")
+	postCSV(t, n, "?infer_types=maybe", body).problem(http.StatusBadRequest, "invalid_parameter")
+	wantInBody(t, postCSV(t, n, "?infer_types&string_columns=zap", body).want(http.StatusBadRequest), "is not a column")
+	postCSV(t, n, "?infer_types=true&string_columns=zip&key_field=id", body).want(http.StatusOK)
+	if got := firstPage(t, n, "t"); len(got) != 1 || *got[0].Key != "2" || *got[0].Value != `{"id":2,"zip":"10115","paid":true,"note":null}` {
+		t.Errorf("%q", values(got))
+	}
+}
+
+func TestSearchReportsAMismatchOfTypes(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	postCSV(t, n, "", "id\n1\n2\n3\n").want(http.StatusOK)
+	const search, want = "GET /v1/topics/t/records?where=json.id==2", "t/0 offset 1: json.id: the string"
+	call(t, n, search, nil).wantWarnings(want).wantFields("[]", "records")
+	call(t, n, search+"||json.id=='2'", nil).wantWarnings()
+	wantInBody(t, call(t, n, search+"&format=ndjson", nil), `"failed":0,"type_mismatch":"`+want)
+	if got := call(t, n, search+"&format=value", nil); !strings.HasPrefix(got.Header.Get("Log-Warning"), want) {
+		t.Errorf("the headers are %v", got.Header)
+	}
+	bad(t, n, "GET "+signURL(t, n, `{"topic":"t","where":"json.id == 2"}`), nil).wantWarnings() // it would describe a hidden record
+}

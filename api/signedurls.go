@@ -45,6 +45,7 @@ type signedURLSpecJSON struct {
 	Schema            *string  `json:"schema"`
 	KeepHeaders       []string `json:"keep_headers"`
 	IdempotencyHeader *string  `json:"idempotency_header"`
+	SuccessStatus     *int     `json:"success_status"`
 	ExpiresInSeconds  *int64   `json:"expires_in_seconds"`
 }
 
@@ -72,7 +73,7 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	scope := spec.scope(s.now())
-	if err := scope.KeepHeaders(spec.KeepHeaders, spec.IdempotencyHeader); err != nil {
+	if err := cmp.Or(scope.KeepHeaders(spec.KeepHeaders, spec.IdempotencyHeader), scope.SetSuccessStatus(spec.SuccessStatus)); err != nil {
 		return err
 	}
 	who, op := middleware.Identity(w), auth.Read
@@ -101,13 +102,21 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	// People copy the URL from the response, so & must stay as it is.
 	out.SetEscapeHTML(false)
 	signed := signedURLJSON{URL: scheme + r.Host + path, Path: path, ExpiresAt: expires.UTC(), Warnings: spec.warnings(nulls)}
+	if spec.ExpiresInSeconds != nil && scope.Expires.Sub(expires) > time.Second { // more than the rounding
+		signed.Warnings = append(signed.Warnings, fmt.Sprintf("the URL expires at %s instead of %s, because it cannot outlast the "+
+			"credential that signed it; sign with an API token that lasts longer (chronik token create --expires DURATION)",
+			expires.UTC().Format(time.RFC3339), scope.Expires.UTC().Format(time.RFC3339)))
+	}
 	_ = out.Encode(signed) // fails only if the client has disconnected
 	return nil
 }
 
 // warnings names the restrictions that are null, as after a failed lookup in the caller. They are
-// not rejected, because some JSON encoders send null for every field that is not set.
+// not rejected, because some JSON encoders send null for every field that is not set. Nor is U+FFFD, which a key may really have.
 func (b *signedURLSpecJSON) warnings(nulls map[string]bool) (warnings []string) {
+	if strings.Contains(deref(b.Key)+deref(b.Where), "\uFFFD") {
+		warnings = append(warnings, "key or where has U+FFFD, which replaces bytes that are not UTF-8; a URL cannot be signed for a binary key")
+	}
 	if b.Operation == signGetKey { // it requires a key, and takes no other restriction
 		return nil
 	}

@@ -43,6 +43,10 @@ func (c ProduceCmd) checkInput() error {
 		return usagef("--key-separator cannot be used with --input %s: use --key-field", c.Input)
 	case c.Delimiter != 0 && c.Input != inputCSV:
 		return usagef("--delimiter requires --input csv")
+	case c.InferTypes && c.Input != inputCSV:
+		return usagef("--infer-types requires --input csv")
+	case len(c.StringColumns) > 0 && !c.InferTypes:
+		return usagef("--string-columns requires --infer-types: without it, every cell is a string")
 	}
 	return nil
 }
@@ -53,7 +57,9 @@ func (c ProduceCmd) asLines(in io.Reader) io.Reader {
 	case inputJSON:
 		return newDocumentReader(in)
 	case inputCSV:
-		return csvjson.NewReader(in, csvjson.Options{Delimiter: c.Delimiter, KeyColumn: c.KeyField, MaxRowBytes: maxLineBytes})
+		return csvjson.NewReader(in, csvjson.Options{
+			Delimiter: c.Delimiter, KeyColumn: c.KeyField, MaxRowBytes: maxLineBytes, InferTypes: c.InferTypes, StringColumns: c.StringColumns,
+		})
 	}
 	return in
 }
@@ -168,8 +174,11 @@ func (l *lineParser) noteKeyless(line []byte) {
 	}
 }
 
-// finish reports how many lines the warning about a missing key has stood for.
-func (l *lineParser) finish() {
+// finish reports a CSV without rows, and how many lines the warning about a missing key has stood for.
+func (l *lineParser) finish(written int64) {
+	if written == 0 && l.cmd.Input == inputCSV {
+		l.warnf("no record was written, because the CSV has only a header row; check that it has line breaks, and pass a file with < FILE")
+	}
 	if l.keyless > 1 {
 		l.warnf("%d records have no key", l.keyless)
 	}

@@ -61,3 +61,39 @@ func TestProduceWarnsAboutCSVHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestCSVWithoutRowsWarns(t *testing.T) {
+	withNode(t)
+	for in, warns := range map[string]bool{"people.csv\n": true, "id,name1,Ada": true, "id,name\n1,Ada": false} {
+		if got := chronik(t, in, "produce", "t", "--input", "csv"); got.code != exitOK || strings.Contains(got.err, "only a header row") != warns {
+			t.Errorf("%q: %+v", in, got)
+		}
+	}
+}
+
+func TestNumberSearchInImportedCSV(t *testing.T) {
+	withNode(t)
+	const in = "id,zip\n1,10115\n2,10117\n"
+	must(t, in, "produce", "strings", "--input", "csv")
+	if got := chronik(t, "", "consume", "strings", "--where", "json.id == 2"); got.code != exitOK || got.out != "" ||
+		!strings.Contains(got.err, `warning: strings/0 offset 1: json.id: the string "2"`) {
+		t.Errorf("%+v", got)
+	}
+	must(t, in, "produce", "typed", "--input", "csv", "--infer-types", "--string-columns", "zip")
+	if got := chronik(t, "", "consume", "typed", "--where", "json.id == 2"); got.out != `{"id":2,"zip":"10117"}`+"\n" || got.err != "" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestConsumeAsCSV(t *testing.T) {
+	withNode(t)
+	must(t, "id,note\n1,=1+1\n2,\"a,b\"\n", "produce", "t", "--input", "csv", "--key-field", "id")
+	const want = "offset,key,note\n0,1,'=1+1\n1,2,\"a,b\"\n"
+	for _, flags := range []string{"", "--decode", "--where true", "--group g"} {
+		if got := must(t, "", strings.Fields("consume t -o csv --columns offset,key,note "+flags)...); got != want {
+			t.Errorf("%s: %q", flags, got)
+		}
+	}
+	refused(t, "requires --output csv", "consume", "t", "--columns", "key")
+	refused(t, "--output must be one of", "topic", "list", "-o", "csv")
+}

@@ -109,9 +109,7 @@ go:
     - reason: The client goes through the results one by one, in the order of the request.
       names: Client.ackOnce.failed Client.writeEntries.failed Received.failed readResults.index
     - reason: A node sends these only for options and formats that the client does not use.
-      names: Client.writeEntries.missing_keys,written Partition.warnings readResults.last_offset
-    - reason: A node warns only of a restriction that is null, and SignedURLSpec omits those.
-      names: SignedURL.warnings
+      names: Client.writeEntries.missing_keys,warnings,written Partition.warnings readResults.last_offset
     - reason: The node keeps the position, or the cursor has it.
       names: >-
         TopicPartition.offset recordPage.high_watermark,last_stable_offset,log_start_offset,next_offset,partitions
@@ -209,7 +207,7 @@ python:
       names: BatchRecord.key_schema_error,key_schema_id,offset,schema_error,schema_id
     - &unrequested
       reason: A node sends these only for options and formats that the client does not use.
-      names: BatchResult.missing_keys,written BatchResultItem.last_offset,line QueuePage.results
+      names: BatchResult.missing_keys,warnings,written BatchResultItem.last_offset,line QueuePage.results
     - &counted
       reason: The client goes through the results one by one, in the order of the request.
       names: BatchResultItem.index QueueAckResults.failed

@@ -72,3 +72,16 @@
   changes:
     - "server/telemetry: InjectBaggage: new exported name"
     - "server/telemetry: WithBaggage: new exported name"
+
+- reason: The HTTP API and the command line share the conversions between CSV and JSON.
+  changes:
+    - "server: CSVColumns: new exported name"
+    - "server: ParseCSVColumns: new exported name"
+    - "server/internal/base/csvjson: Columns.AppendHeader: new exported name"
+    - "server/internal/base/csvjson: Columns.AppendRow: new exported name"
+    - "server/internal/base/csvjson: Options.InferTypes: new exported name"
+    - "server/internal/base/csvjson: Options.StringColumns: new exported name"
+
+- reason: Only a filter sees the operands of its comparisons, and reads and queues report their mismatch.
+  changes:
+    - "server/search: Filter.Mismatch: new exported name"
