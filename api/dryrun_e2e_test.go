@@ -61,6 +61,10 @@ func dryRuns() []dryRun {
 		{"partitioner", topic, `"configs":{"chronik.partitioner":"crc32"}`, []string{moves, reordered}},
 		{"weak-writes", topic, `"configs":{"min.insync.replicas":"1"}`, []string{"only 1 of its 3 replicas"}},
 		{"fragile-writes", topic, `"configs":{"min.insync.replicas":"3"}`, []string{"rejects writes while one of its 3 replicas is down"}},
+		{"capped", topic, `"configs":{"min.insync.replicas":"4","max.message.bytes":"104857600","unclean.leader.election.enable":"true"}`, []string{
+			"min.insync.replicas=4 acts as 3", "acts as 67108864", "acts as false", "rejects writes",
+		}},
+		{"new-capped", "PUT /v1/topics/NAME-new", `"configs":{"min.insync.replicas":"4"}`, []string{"min.insync.replicas=4 acts as 3"}},
 		{"growth", "POST /v1/topics/NAME/partitions", `"count":4`, []string{moves, reordered}},
 		{"no-growth", "POST /v1/topics/NAME/partitions", `"count":2`, nil},
 		{"one-replica", "PUT /v1/topics/NAME/replication", `"replication_factor":1`, []string{"will have 1 replica instead of 3"}},

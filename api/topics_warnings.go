@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -25,6 +27,24 @@ func (s *Server) creationWarnings(t server.Topic) (warnings []string) {
 	if nodes := len(s.broker.Cluster().Nodes); t.ReplicationFactor == 1 && !t.AutomaticReplication && nodes > 1 {
 		warnings = append(warnings, fmt.Sprintf("topic %s has one replica although the cluster has %d nodes, so the loss of one disk "+
 			"loses acknowledged records; without replication_factor, it would get the cluster's default", t.Name, nodes))
+	}
+	return append(warnings, cappedWarnings(t, t.Configs)...)
+}
+
+// cappedWarnings names the configs that declare more than a topic provides. Kafka accepts those values too.
+func cappedWarnings(t server.Topic, configs map[string]string) (warnings []string) {
+	number := func(name string) int {
+		n, _ := strconv.Atoi(strings.TrimSpace(configs[name])) // 0 if it is not set
+		return n
+	}
+	if n := number("min.insync.replicas"); n > int(t.ReplicationFactor) {
+		warnings = append(warnings, fmt.Sprintf("min.insync.replicas=%d acts as %d until topic %s has more replicas", n, t.ReplicationFactor, t.Name))
+	}
+	if n := number("max.message.bytes"); n > topicconfig.MaxMessageBytes {
+		warnings = append(warnings, fmt.Sprintf("max.message.bytes=%d acts as %d, which is the limit of a node", n, topicconfig.MaxMessageBytes))
+	}
+	if strings.EqualFold(strings.TrimSpace(configs["unclean.leader.election.enable"]), "true") {
+		warnings = append(warnings, "unclean.leader.election.enable=true acts as false: only an operator can start an unclean election")
 	}
 	return warnings
 }
@@ -65,12 +85,18 @@ func (s *Server) configWarnings(ctx context.Context, who *auth.Identity, t serve
 	if before.Partitioner != after.Partitioner && t.Partitions > 1 {
 		warnings = append(warnings, s.movedKeyWarnings(ctx, who, t.Name, "another partitioner", after.Compact)...)
 	}
-	switch least, replicas := after.MinInsyncReplicas, int32(t.ReplicationFactor); {
+	set := map[string]string{}
+	for name, value := range changes {
+		set[name] = deref(value)
+	}
+	warnings = append(warnings, cappedWarnings(t, set)...)
+	replicas := int32(t.ReplicationFactor)
+	switch least := min(after.MinInsyncReplicas, replicas); {
 	case least == before.MinInsyncReplicas || replicas == 1:
 	case least == 1:
 		warnings = append(warnings, fmt.Sprintf("with min.insync.replicas=1, topic %s can acknowledge a write that only 1 of its %d replicas has, "+
 			"so the loss of one disk can lose acknowledged records", t.Name, replicas))
-	case least >= replicas:
+	case least == replicas:
 		warnings = append(warnings, fmt.Sprintf("with min.insync.replicas=%d, topic %s rejects writes while one of its %d replicas is down, "+
 			"also during a restart", least, t.Name, replicas))
 	}

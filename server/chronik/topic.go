@@ -218,7 +218,7 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 		return usagef("nothing to change: use --config, --unset, --partitions or --replication-factor")
 	}
 	if _, named := changes["min.insync.replicas"]; named && c.ReplicationFactor != 0 {
-		return usagef("min.insync.replicas must not exceed the replication factor at any time: change them in two commands")
+		return usagef("change min.insync.replicas and the replication factor in two commands, because each limits the other")
 	}
 	api, err := c.client(ctx, streams)
 	if err != nil {

@@ -169,4 +169,6 @@ func TestChosenNumberOfReplicasStays(t *testing.T) {
 
 	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":3}`, asJSON).want(t, http.StatusOK)
 	settles("resized", 3, 3)
+	call(t, front, "PATCH /v1/topics/resized", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":1}`, asJSON).want(t, http.StatusBadRequest)
 }

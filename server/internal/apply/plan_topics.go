@@ -88,7 +88,7 @@ func (p *planner) updateTopic(have client.Topic, want manifest.Topic) {
 	if want.Partitions < have.Partitions {
 		p.failf(want.At, "topic %s has %d partitions, and none can be removed: write \"partitions: %[2]d\"", want.Name, have.Partitions)
 	}
-	// min.insync.replicas must not exceed the replication factor after any step.
+	// The replication factor limits min.insync.replicas, so it rises first and falls last.
 	if want.ReplicationFactor > have.ReplicationFactor {
 		p.updateReplication(have, want)
 	}

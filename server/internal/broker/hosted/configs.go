@@ -111,13 +111,22 @@ func (h *Replicas) partitionConfig(e *TopicEntry, s *meta.Partition) partition.C
 // because a reassignment can give each partition of a topic a different number.
 func (h *Replicas) MinISR(e *TopicEntry, s *meta.Partition) int {
 	if _, set := e.Topic.Configs["min.insync.replicas"]; set {
-		return min(int(e.Values.MinInsyncReplicas), len(s.Replicas)) // as in Kafka
+		return min(int(e.Values.MinInsyncReplicas), settledReplicas(s)) // as in Kafka
 	}
 	replicas := len(s.Assigned())
 	if len(s.Former) > 0 { // or a partition that grows would reject writes until a new replica has caught up
 		replicas = min(replicas, len(s.Former))
 	}
 	return h.DefaultMinISR(replicas)
+}
+
+// settledReplicas omits the replicas by which a partition is growing. Otherwise a topic that declares more than it has
+// would reject writes until they have caught up.
+func settledReplicas(s *meta.Partition) int {
+	if len(s.Former) > 0 {
+		return len(s.Former)
+	}
+	return len(s.Replicas)
 }
 
 // DefaultMinISR is min.insync.replicas for a partition whose topic does not set it.

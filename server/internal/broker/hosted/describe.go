@@ -43,7 +43,7 @@ func (h *Replicas) inEffect(t domain.Topic, name, value string) string {
 	replicas := int(t.ReplicationFactor)
 	if e := h.cache.TopicByID(t.ID); e != nil && name == "min.insync.replicas" {
 		for _, p := range e.Partitions {
-			replicas = min(replicas, len(p.State().Replicas))
+			replicas = min(replicas, settledReplicas(p.State()))
 		}
 	}
 	switch {
