@@ -17,7 +17,7 @@ import (
 
 // ConsumeCmd reads records.
 type ConsumeCmd struct {
-	Remote       `embed:"" set:"outputs=text,json,csv" set:"output_names=text, json or csv"`
+	Remote       `embed:"" set:"outputs=text,json,csv"`
 	Topics       []string    `arg:"" name:"topic" help:"Topics to read."`
 	From         string      `name:"from" default:"earliest" placeholder:"WHERE" help:"Start position: earliest (the default), latest, an offset, -N for the last N records of each partition, or a time."`
 	Since        string      `name:"since" placeholder:"TIME" help:"Start at this time: 2026-01-31 or '2026-01-31 12:00' in your time zone, or 2h for two hours ago."`

@@ -31,7 +31,7 @@ type Remote struct {
 	PasswordFile string `name:"password-file" env:"CHRONIK_PASSWORD_FILE" placeholder:"FILE" group:"Connection flags:" help:"File containing the password for --user."`
 	TokenFile    string `name:"token-file" env:"CHRONIK_TOKEN_FILE" placeholder:"FILE" group:"Connection flags:" help:"File containing an API token."`
 	SecretFile   string `name:"secret-file" env:"CHRONIK_SECRET_FILE" placeholder:"FILE" group:"Connection flags:" help:"Authenticate with the cluster's secret file, which has all permissions."`
-	Output       string `name:"output" short:"o" enum:"${outputs=text,json}" default:"text" help:"Output format: ${output_names=text or json}."`
+	Output       string `name:"output" short:"o" enum:"${outputs=text,json}" default:"text" help:"Output format, one of ${enum}."`
 
 	// given are the flags of the command line: they win over the environment.
 	given map[string]bool

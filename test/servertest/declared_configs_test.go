@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
@@ -25,6 +26,16 @@ func TestDeclaredMinInsyncAppliesWithEnoughReplicas(t *testing.T) {
 	produce(t, n, "t", "first")
 	if got := minInsyncInEffect(n, "t"); got != "1" {
 		t.Errorf("with one replica, %s is described", got)
+	}
+	for range 4 {
+		produce(t, n, "t", strings.Repeat("x", 512<<10))
+	}
+	if _, err := n.Broker.ReassignThrottled(t.Context(), "t", 0, []server.NodeID{1, 2, 3}, 1024); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "t", "while the new replicas catch up")
+	if got := minInsyncInEffect(n, "t"); got != "1" {
+		t.Errorf("with one replica in sync, %s is described", got)
 	}
 	if _, err := n.Broker.Reassign(t.Context(), "t", 0, []server.NodeID{1, 2, 3}); err != nil {
 		t.Fatal(err)

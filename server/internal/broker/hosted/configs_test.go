@@ -39,17 +39,18 @@ func TestMinISRFollowsEachPartition(t *testing.T) {
 		state  meta.Partition
 		want   int
 	}{
-		"one replica":         {state: meta.Partition{Replicas: one}, want: 1},
-		"two replicas":        {state: meta.Partition{Replicas: two}, want: 1},
-		"three replicas":      {state: meta.Partition{Replicas: three}, want: 2},
-		"growing":             {state: meta.Partition{Replicas: three, Target: three, Former: two}, want: 1},
-		"moving two replicas": {state: meta.Partition{Replicas: three, Target: []domain.NodeID{1, 3}, Former: two}, want: 1},
-		"moving three":        {state: meta.Partition{Replicas: []domain.NodeID{1, 2, 4, 3}, Target: []domain.NodeID{1, 2, 4}, Former: three}, want: 2},
-		"flag":                {flag: 3, state: meta.Partition{Replicas: three}, want: 3},
-		"flag above replicas": {flag: 3, state: meta.Partition{Replicas: two}, want: 2},
-		"set":                 {config: "2", flag: 1, state: meta.Partition{Replicas: two}, want: 2},
-		"set, growing":        {config: "2", state: meta.Partition{Replicas: three, Target: three, Former: one}, want: 2},
-		"set above replicas":  {config: "2", state: meta.Partition{Replicas: one}, want: 1},
+		"one replica":           {state: meta.Partition{Replicas: one}, want: 1},
+		"two replicas":          {state: meta.Partition{Replicas: two}, want: 1},
+		"three replicas":        {state: meta.Partition{Replicas: three}, want: 2},
+		"growing":               {state: meta.Partition{Replicas: three, Target: three, Former: two}, want: 1},
+		"moving two replicas":   {state: meta.Partition{Replicas: three, Target: []domain.NodeID{1, 3}, Former: two}, want: 1},
+		"moving three":          {state: meta.Partition{Replicas: []domain.NodeID{1, 2, 4, 3}, Target: []domain.NodeID{1, 2, 4}, Former: three}, want: 2},
+		"flag":                  {flag: 3, state: meta.Partition{Replicas: three}, want: 3},
+		"flag above replicas":   {flag: 3, state: meta.Partition{Replicas: two}, want: 2},
+		"set":                   {config: "2", flag: 1, state: meta.Partition{Replicas: two}, want: 2},
+		"set, growing":          {config: "2", state: meta.Partition{Replicas: three, Target: three, Former: one}, want: 1},
+		"set, growing from two": {config: "2", state: meta.Partition{Replicas: three, Target: three, Former: two}, want: 2},
+		"set above replicas":    {config: "2", state: meta.Partition{Replicas: one}, want: 1},
 	} {
 		h, e := &Replicas{o: &domain.Options{MinInsync: c.flag}}, new(TopicEntry)
 		if c.config != "" {
