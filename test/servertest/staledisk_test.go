@@ -249,7 +249,8 @@ func TestStoredTrimKeepsLaterRecords(t *testing.T) {
 // Node 1 takes over because it has one more record, which was never committed.
 func TestLateReplicaRepeatsATrimBeforeItServes(t *testing.T) {
 	parallel(t)
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	// Otherwise the uncommitted record would have to arrive before node 1 loses its lease.
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil, WithMutation(server.Mutation{AcknowledgesWithoutLease: true}))
 	late, other := c.Nodes[0], c.Nodes[1]
 	c.write(late, 3)
 	c.Crash(1, c.Nodes[1:]...)
