@@ -153,6 +153,11 @@ paths:
             schema: {$ref: '#/components/schemas/TopicSpec'}
             example: {name: orders, partitions: 3, configs: {retention.ms: '604800000'}}
       responses:
+        '200':
+          description: With `validate_only`, the topic that would be created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Topic'}
         '201':
           description: The created topic.
           headers:
@@ -6296,6 +6301,7 @@ components:
             The number of replicas per partition. Defaults to the cluster's default, which grows with the number of
             nodes up to 3.
         configs: {$ref: '#/components/schemas/Configs'}
+        validate_only: {type: boolean, description: 'If true, only check the request. The status is then 200.'}
     TopicSettings:
       type: object
       additionalProperties: false
@@ -6333,6 +6339,9 @@ components:
         automatic_replication:
           type: boolean
           description: True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
+        uneven_replication:
+          type: boolean
+          description: True if some partitions have fewer replicas than `replication_factor`. Otherwise absent.
         configs:
           type: object
           description: The configs that were set explicitly.
@@ -8043,7 +8052,7 @@ components:
           type: [string, 'null']
           description: >-
             Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in
-            the format of a read's `from` parameter. A change does not move the queue in its present topics.
+            the format of a read's `from` parameter. A change does not move the queue in the topics that it already reads.
         state_from:
           type: [string, 'null']
           description: >-
@@ -8279,7 +8288,7 @@ components:
           items: {type: string}
           description: >-
             Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no
-            effect on the queue's present topics, or that discards the webhook or one of its headers without naming it.
+            effect on the topics that the queue already reads, or that discards the webhook or one of its headers without naming it.
             Also returned with `validate_only`.
         created_at: {type: string, format: date-time}
         waiting:

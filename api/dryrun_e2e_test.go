@@ -33,14 +33,17 @@ func dryRuns() []dryRun {
 		schedule  = `"cron":"0 1 1 1 *","topic":"NAME","record":{"value":"v"}`
 	)
 	return []dryRun{
-		{"rename", newQueue, `"topics":["NAME"]`, []string{`will deliver 5 existing records of topic NAME, although queue "NAME" is done with 2`}},
+		{"rename", newQueue, `"topics":["NAME"]`, []string{`will deliver 5 existing records of topic NAME, although queue "NAME" has finished 2 of them`}},
 		{"filtered", newQueue, `"topics":["NAME"],"where":"key == 'k0'"`, []string{"will deliver up to 5 existing records"}},
 		{"from-latest", newQueue, `"topics":["NAME"],"from":"latest"`, nil},
 		{"from-recent", newQueue, `"topics":["NAME"],"from":"-1h"`, nil},
 		{"from-old", newQueue, `"topics":["NAME"],"from":"-3h"`, []string{"will deliver 5 existing records"}},
-		{"copy", newQueue, `"topics":["NAME"],"state_from":"NAME"`, []string{`takes over 3 unfinished jobs of topic NAME from queue "NAME", which is not paused`}},
-		{"late-copy", queue, `"state_from":"NAME"`, []string{`"state_from" has an effect only on topics that are added`}},
-		{"move", queue, `"from":"latest"`, []string{"does not move in its present topics, where it has 3 unfinished jobs"}},
+		{"copy", newQueue, `"topics":["NAME"],"state_from":"NAME"`, []string{`both deliver the new jobs of topic NAME, and its 3 unfinished jobs`, "no longer keeps"}},
+		{"narrow-copy", newQueue, `"topics":["NAME"],"state_from":"NAME","ordering":"key","where":"key == 'k0'","max_age_ms":60000`, []string{
+			"is not paused", "has 3 unfinished jobs, and permanently skips", "waited for more than 1 minute",
+		}},
+		{"late-copy", queue, `"state_from":"NAME"`, []string{"state_from has an effect only on topics that are added"}},
+		{"move", queue, `"from":"latest"`, []string{"does not move, and keeps its 3 unfinished jobs"}},
 		{"move-back", queue, `"from":"earliest"`, []string{"does not move"}},
 		{"redeploy", "PUT /v1/queues/NAME", `"topics":["NAME"],"from":"earliest","ordering":"key"`, nil},
 		{"unordered", "PUT /v1/queues/NAME", `"topics":["NAME"]`, []string{"has 3 unfinished jobs, and no longer keeps the jobs of a key in order"}},
@@ -50,10 +53,12 @@ func dryRuns() []dryRun {
 		{"long-max-age", queue, `"max_age_ms":86400000`, nil},
 
 		{"tiny-retention", topic, `"configs":{"retention.ms":"7"}`, []string{
-			"keeps records for 7 milliseconds, so it will delete 5 records, and keep 0 records for now; deletion can begin at the next retention check",
-			`queue "NAME" has 3 unfinished jobs among those records`,
+			"keeps records for 7 milliseconds, so it can delete 5 records that it has now, out of 5 records; deletion can begin at the next retention check",
+			`among those records, queue "NAME" has 3 unfinished jobs`,
 		}},
-		{"shorter-retention", topic, `"configs":{"retention.ms":"86400000"}`, []string{"keeps records for 1 day, so it will begin to delete its 5 records at 2"}},
+		{"shorter-retention", topic, `"configs":{"retention.ms":"86400000"}`, []string{
+			"keeps records for 1 day, so it can begin to delete its 5 records at 2", "retention does not wait for jobs",
+		}},
 		{"longer-retention", topic, `"configs":{"retention.ms":"-1"}`, nil},
 		{"tiny-size", topic, `"configs":{"retention.bytes":"20"}`, []string{"more than 20 bytes, and it has 5 records with "}},
 		{"large-size", topic, `"configs":{"retention.bytes":"20000000"}`, nil},
@@ -64,7 +69,8 @@ func dryRuns() []dryRun {
 		{"capped", topic, `"configs":{"min.insync.replicas":"4","max.message.bytes":"104857600","unclean.leader.election.enable":"true"}`, []string{
 			"min.insync.replicas=4 acts as 3", "acts as 67108864", "acts as false", "rejects writes",
 		}},
-		{"new-capped", "PUT /v1/topics/NAME-new", `"configs":{"min.insync.replicas":"4"}`, []string{"min.insync.replicas=4 acts as 3"}},
+		{"new-capped", "PUT /v1/topics/NAME-new", `"configs":{"min.insync.replicas":"4"}`, []string{"min.insync.replicas=4 acts as 3", "rejects writes"}},
+		{"posted", "POST /v1/topics", `"name":"NAME-new","configs":{"min.insync.replicas":"1"}`, []string{"only 1 of its 3 replicas"}},
 		{"growth", "POST /v1/topics/NAME/partitions", `"count":4`, []string{moves, reordered}},
 		{"no-growth", "POST /v1/topics/NAME/partitions", `"count":2`, nil},
 		{"one-replica", "PUT /v1/topics/NAME/replication", `"replication_factor":1`, []string{"will have 1 replica instead of 3"}},
@@ -180,7 +186,7 @@ func TestStateFromRepeatsOnlyUnfinishedJobs(t *testing.T) {
 			}
 
 			const settings = `{"topics":["jobs","other"],"state_from":"old"}`
-			next.send("PUT", settings).wantWarnings("which is still running 1 job")
+			next.send("PUT", settings).wantWarnings("is still running 1 job", "has up to 1 dead or redriven job")
 			old.ack("ok", `{"accept":[%q]}`, r[3].Receipt) // the copy has not disturbed the original
 			old.send("DELETE", "").want(http.StatusNoContent)
 			n.Restart()
@@ -192,6 +198,41 @@ func TestStateFromRepeatsOnlyUnfinishedJobs(t *testing.T) {
 			next.receive("dead#1", `{"limit":10,"wait_ms":20000}`)
 		})
 	}
+}
+
+func TestOnlyAQueueThatHasRunTheJobsIsSuggested(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	produce(t, n, "jobs", "eu", "us", "us")
+	q := queueClient{t: t, n: n, name: "late"}
+	q.send("PUT", `{"topics":["jobs"],"from":"latest"}`).want(http.StatusCreated)
+	q.name = "eu"
+	q.send("PUT", `{"topics":["jobs"],"where":"value == 'eu'"}`).want(http.StatusCreated)
+	q.ack("ok", `{"accept":[%q]}`, q.receive("eu#1", `{"limit":3,"wait_ms":20000}`).Records[0].Receipt)
+	q.send("PATCH", `{"paused":true}`).want(http.StatusOK)
+	q.name = "us"
+	const settings = `{"topics":["jobs"],"where":"value == 'us'","validate_only":true%s}`
+	q.send("PUT", settings, "").wantWarnings("up to 3 existing records of topic jobs; to start after them")
+	q.send("PUT", settings, `,"state_from":"eu"`).wantWarnings("will not deliver the records of topic jobs that it has skipped")
+}
+
+func TestCopyDeliversJobsThatOnlyTheDeadLettersHave(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	old, next := queueClient{t: t, n: n, name: "old"}, queueClient{t: t, n: n, name: "new"}
+	produce(t, n, "jobs", "a", "b")
+	old.send("PUT", `{"topics":["jobs"]}`).want(http.StatusCreated)
+	old.rejectJobs(2, "bad")
+	old.awaitCounts(queueCounts{Dead: 2})
+	call(t, n, "DELETE /v1/topics/jobs/partitions/0/records?before=2", nil).want(http.StatusNoContent)
+	old.send("PATCH", `{"paused":true}`).want(http.StatusOK)
+	old.send("POST /redrive", "").wantFields("2", "redriven")
+
+	const lost = "has up to 2 dead or redriven jobs"
+	old.send("PATCH", `{"dead_letter_topic":"other","validate_only":true}`).wantWarnings(lost)
+	next.send("PUT", `{"topics":["jobs"],"state_from":"old","validate_only":true}`).wantWarnings(lost)
+	next.send("PUT", `{"topics":["jobs"],"state_from":"old","dead_letter_topic":"old.dead"}`).wantWarnings()
+	next.receive("a#1 b#1", `{"limit":2,"wait_ms":20000}`)
 }
 
 func TestStateFromKeepsTheStartOfAnUnusedQueue(t *testing.T) {
@@ -223,11 +264,11 @@ func TestStateFromAndWarningsRespectPermissions(t *testing.T) {
 
 	grantACL(t, n, "alice", auth.AlterConfigs, auth.Topic, "jobs")
 	call(t, n, "PATCH /v1/topics/jobs", []byte(`{"configs":{"retention.ms":"0"},"validate_only":true}`), append(alice.headers, asPatch)...).
-		wantWarnings("will delete an unknown number of records")
+		wantWarnings("can delete an unknown number of records")
 	grantACL(t, n, "alice", auth.Read, auth.Topic, "jobs")
 	grantACL(t, n, "alice", auth.Read, auth.Group, "new")
 	const settings = `{"topics":["jobs"],"dead_letter_topic":null,%s}`
-	alice.send("PUT", settings, `"validate_only":true`).wantWarnings(`3 existing records of topic jobs; with "from"`)
+	alice.send("PUT", settings, `"validate_only":true`).wantWarnings("3 existing records of topic jobs; to start after them")
 	alice.send("PUT", settings, `"state_from":"hidden"`).problem(http.StatusForbidden, "forbidden")
 
 	admin.name = "new"

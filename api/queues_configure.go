@@ -190,7 +190,7 @@ func (s *Server) stateSource(ctx context.Context, who *auth.Identity, req queueR
 		if _, exists := s.queues.Lookup(req.stateFrom); !exists || !s.authz.MayDescribe(who, auth.Group, req.stateFrom) {
 			return nil, nil, nil
 		}
-		return nil, []string{fmt.Sprintf(`"state_from" has an effect only on topics that are added, so queue %s keeps its own state; `+
+		return nil, []string{fmt.Sprintf("state_from has an effect only on topics that are added, so queue %s keeps its own state; "+
 			"to replace that state, delete the queue and create it again", problem.Quote(req.name))}, nil
 	}
 	if err := s.authz.Require(who, auth.Read, auth.Resource{Type: auth.Group, Name: req.stateFrom}); err != nil {

@@ -1,13 +1,13 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
 )
@@ -30,7 +30,7 @@ func (s *Server) jobWarnings(ctx context.Context, who *auth.Identity, c queueCha
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	if c.before != nil {
-		warnings = s.backlogWarnings(ctx, c)
+		warnings = s.backlogWarnings(ctx, who, c)
 	}
 	for _, topic := range addedTopics(new(deref(c.before).Settings), c.after) {
 		if c.source != nil && slices.Contains(c.source.Settings.Topics, topic) {
@@ -61,76 +61,120 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 		records = "up to " + records
 	}
 	text := fmt.Sprintf("queue %s will deliver %s of topic %s", problem.Quote(c.name), records, topic)
-	others := slices.DeleteFunc(s.measureQueues(ctx, who, topic, func(q *queue.Queue) bool { return q.Name != c.name }),
-		func(b backlog) bool { return b.jobs.partial || b.jobs.n >= ages.newer.n })
-	if len(others) == 0 {
-		return []string{text + `; with "from": "latest", it would start after them`}
+	// The state of a queue with another filter would skip jobs that have never run.
+	replaceable := func(q *queue.Queue) bool {
+		return q.Name != c.name && (q.Settings.Where == "" || q.Settings.Where == c.after.Where)
 	}
-	furthest := slices.MinFunc(others, func(a, b backlog) int { return cmp.Compare(a.jobs.n, b.jobs.n) })
-	return []string{fmt.Sprintf(`%s, although queue %s is done with %d of them; with "state_from": %[2]s, it would continue where that queue is`,
-		text, problem.Quote(furthest.queue.Name), ages.newer.n-furthest.jobs.n)}
+	var most int64
+	var furthest string
+	for _, b := range s.measureQueues(ctx, who, topic, replaceable) {
+		if n := b.finishedAmong(t, &ages); n > most {
+			most, furthest = n, problem.Quote(b.queue.Name)
+		}
+	}
+	if most == 0 {
+		return []string{text + "; to start after them, set from to latest"}
+	}
+	return []string{fmt.Sprintf("%s, although queue %s has finished %d of them; if it replaces that queue, set state_from to %[2]s", text, furthest, most)}
 }
 
-// copyWarning says which jobs can run in both the source of a state and its copy.
-func (s *Server) copyWarning(ctx context.Context, who *auth.Identity, c queueChange, topic string) []string {
+// finishedAmong counts the newer records that a queue has finished. It omits those before the queue's start.
+func (b *backlog) finishedAmong(t server.Topic, ages *recordAges) (n int64) {
+	for _, p := range b.partitions {
+		if origin, _ := b.queue.Origin(t, p.Index); int(p.Index) < len(ages.firstNewer) {
+			n += max(p.End-max(origin.Offset, ages.firstNewer[p.Index])-p.Waiting-p.Delayed-p.Locked, 0)
+		}
+	}
+	return n
+}
+
+// copyWarning says which jobs can run in both the source of a state and its copy, and which will run in neither.
+func (s *Server) copyWarning(ctx context.Context, who *auth.Identity, c queueChange, topic string) (warnings []string) {
+	name, source, before := problem.Quote(c.name), problem.Quote(c.source.Name), &c.source.Settings
+	if before.Where != "" && before.Where != c.after.Where {
+		warnings = append(warnings, fmt.Sprintf("queue %s has another where, and queue %s will not deliver the records of topic %s that it has skipped",
+			source, name, topic))
+	}
 	for _, b := range s.measureQueues(ctx, who, topic, func(q *queue.Queue) bool { return q.ID == c.source.ID }) {
 		var running amount
 		for _, p := range b.partitions {
 			running.n += p.Locked
 		}
-		text := fmt.Sprintf("queue %s takes over %s of topic %s from queue %s", problem.Quote(c.name), b.jobs.of("unfinished job"), topic, problem.Quote(c.source.Name))
-		switch {
-		case !c.source.Settings.Paused:
-			return []string{text + ", which is not paused, so both queues deliver unfinished and new jobs until that queue is paused or loses the topic"}
-		case running.possible():
-			return []string{fmt.Sprintf("%s, which is still running %s; running jobs will be delivered again", text, running.of("job"))}
+		if !before.Paused {
+			warnings = append(warnings, fmt.Sprintf("queue %s is not paused, so it and queue %s both deliver the new jobs of topic %s, and its %s",
+				source, name, topic, b.jobs.of("unfinished job")))
+		} else if running.possible() {
+			warnings = append(warnings, fmt.Sprintf("queue %s is still running %s, which queue %s will deliver again", source, running.of("job"), name))
 		}
+		warnings = append(warnings, s.settingWarnings(ctx, who, c, b)...)
 	}
-	return nil
+	return warnings
 }
 
-// backlogWarnings says what a change does to the jobs that a queue already has. It measures them only if they are affected.
-func (s *Server) backlogWarnings(ctx context.Context, c queueChange) (warnings []string) {
-	q, after := c.before, c.after
-	before, name := &q.Settings, problem.Quote(q.Name)
+// backlogWarnings says what a change does to the jobs that a queue already has. It measures them only if they may be affected.
+func (s *Server) backlogWarnings(ctx context.Context, who *auth.Identity, c queueChange) (warnings []string) {
+	q, before, after, name := c.before, &c.before.Settings, c.after, problem.Quote(c.name)
 	removed := addedTopics(after, before)
-	keeps := len(removed) < len(before.Topics)
-	moved := keeps && (c.triesToMove || after.From != before.From)
-	filtered := keeps && after.Where != "" && after.Where != before.Where
-	aged := keeps && after.MaxAge > 0 && (before.MaxAge == 0 || after.MaxAge < before.MaxAge)
-	unordered := keeps && before.OrderByKey && !after.OrderByKey
-	if len(removed) == 0 && !moved && !filtered && !aged && !unordered {
+	moved := len(removed) < len(before.Topics) && (c.triesToMove || after.From != before.From)
+	if len(removed) == 0 && !moved && after.Where == before.Where && after.MaxAge == before.MaxAge &&
+		after.OrderByKey == before.OrderByKey && after.DeadLetterTopic == before.DeadLetterTopic {
 		return nil
 	}
 	status := s.queues.Status(ctx, q)[0]
 	for _, topic := range removed {
-		text := fmt.Sprintf(`removing topic %s from queue %s discards the state of its jobs; if it is added again, it starts at the queue's "from"`, topic, name)
-		warnings = append(warnings, text)
+		warnings = append(warnings, fmt.Sprintf("removing topic %s from queue %s discards the state of its jobs; "+
+			`if it is added again, it starts at the queue's "from"`, topic, name))
 		if jobs := backlogOf(q, &status, topic).jobs; jobs.possible() {
 			warnings = append(warnings, fmt.Sprintf("queue %s will not deliver %s of topic %s", name, jobs.of("unfinished job"), topic))
 		}
 	}
 	status.Partitions = slices.DeleteFunc(status.Partitions, func(p queue.PartitionStatus) bool { return slices.Contains(removed, p.Topic) })
 	kept := backlogOf(q, &status, "")
-	jobs := kept.jobs.of("unfinished job")
 	if moved {
-		warnings = append(warnings, fmt.Sprintf(`"from" has an effect only on topics that are added, so queue %s does not move in its present topics, `+
-			"where it has %s; to skip jobs, purge the queue, and to go back, delete it and create it again", name, jobs))
+		warnings = append(warnings, fmt.Sprintf("from has an effect only on topics that are added, so queue %s does not move, and keeps its %s; "+
+			"to skip jobs, purge the queue, and to go back, delete it and create it again", name, kept.jobs.of("unfinished job")))
 	}
-	if !kept.jobs.possible() {
-		return warnings
-	}
-	if filtered {
-		warnings = append(warnings, fmt.Sprintf("queue %s has %s, and permanently skips those that do not match the new where", name, jobs))
+	return append(warnings, s.settingWarnings(ctx, who, c, kept)...)
+}
+
+// settingWarnings says what the new settings do to a backlog, which has arisen under the settings of its own queue.
+func (s *Server) settingWarnings(ctx context.Context, who *auth.Identity, c queueChange, b backlog) (warnings []string) {
+	before, after := &b.queue.Settings, c.after
+	has := fmt.Sprintf("queue %s has %s", problem.Quote(c.name), b.jobs.of("unfinished job"))
+	if b.jobs.possible() && after.Where != "" && after.Where != before.Where {
+		warnings = append(warnings, has+", and permanently skips those that do not match the new where")
 	}
 	tooOld := func(p queue.PartitionStatus) bool {
 		return p.Unavailable || p.Oldest != 0 && s.now().Sub(time.UnixMilli(p.Oldest)) > after.MaxAge
 	}
-	if aged && slices.ContainsFunc(kept.partitions, tooOld) {
-		warnings = append(warnings, fmt.Sprintf("queue %s has %s, and will not deliver those that have waited for more than %s", name, jobs, spanText(after.MaxAge)))
+	if after.MaxAge > 0 && (before.MaxAge == 0 || after.MaxAge < before.MaxAge) && slices.ContainsFunc(b.partitions, tooOld) {
+		warnings = append(warnings, has+", and will not deliver those that have waited for more than "+spanText(after.MaxAge))
 	}
-	if unordered {
-		warnings = append(warnings, fmt.Sprintf("queue %s has %s, and no longer keeps the jobs of a key in order", name, jobs))
+	if b.jobs.possible() && before.OrderByKey && !after.OrderByKey {
+		warnings = append(warnings, has+", and no longer keeps the jobs of a key in order")
+	}
+	if letters := before.DeadLetterTopic; letters != "" && letters != after.DeadLetterTopic {
+		if jobs := s.needingLetters(ctx, who, b); jobs.n > 0 {
+			warnings = append(warnings, fmt.Sprintf("queue %s has up to %s, and cannot deliver a job again whose record is only in the former "+
+				"dead-letter topic; to prevent that, keep the dead_letter_topic of queue %s", problem.Quote(c.name), jobs.of("dead or redriven job"), problem.Quote(b.queue.Name)))
+		}
 	}
 	return warnings
+}
+
+// needingLetters counts the dead jobs, and the unfinished jobs that may have outlived their records.
+func (s *Server) needingLetters(ctx context.Context, who *auth.Identity, b backlog) (jobs amount) {
+	starts := map[string][]int64{}
+	for _, p := range b.partitions {
+		if jobs.n += p.Dead; p.Start == p.End {
+			continue
+		}
+		if starts[p.Topic] == nil {
+			starts[p.Topic] = s.measureRecords(ctx, who, p.Topic, 0).firstNewer
+		}
+		if int(p.Index) < len(starts[p.Topic]) {
+			jobs.n += min(max(starts[p.Topic][p.Index]-p.Start, 0), p.Waiting+p.Delayed+p.Locked)
+		}
+	}
+	return jobs
 }

@@ -27,7 +27,7 @@ func TestNoChangeIgnoresAConditionOrADryRun(t *testing.T) {
 		}, appends...),
 		"?expect_offset": appends[:3],
 		"validate_only": {
-			"PUT " + topic, "PATCH " + topic, "PUT /v1/queues/{queue}", "PATCH /v1/queues/{queue}",
+			"POST /v1/topics", "PUT " + topic, "PATCH " + topic, "PUT /v1/queues/{queue}", "PATCH /v1/queues/{queue}",
 			"PUT /v1/schedules/{schedule}", "PATCH /v1/schedules/{schedule}", "PUT /v1/users/{user}/password",
 			"POST " + topic + "/partitions", "PUT " + topic + "/replication",
 		},

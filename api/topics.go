@@ -81,6 +81,10 @@ func (s *Server) CreateTopic(
 	}
 	s.authz.PreviewConflict(identityOf(ctx), spec.Name)
 	var t server.Topic
+	if spec.ValidateOnly = deref(req.Body.ValidateOnly); spec.ValidateOnly {
+		t, err = s.broker.CreateTopic(ctx, spec)
+		return gen.CreateTopic200JSONResponse(s.newTopicJSON(t)), err
+	}
 	err = s.mutate(ctx, spec.Partitions, func() (_ int32, err error) {
 		t, err = s.broker.CreateTopic(ctx, spec)
 		return t.Partitions, err
@@ -282,6 +286,7 @@ func topicJSON(t server.Topic) gen.Topic {
 		Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions,
 		ReplicationFactor: int32(t.ReplicationFactor), Configs: nonNilMap(t.Configs),
 		Internal: t.Internal, CreatedAt: t.CreatedAt.UTC(), AutomaticReplication: optional(t.AutomaticReplication),
+		UnevenReplication: optional(t.UnevenReplication),
 	}
 }
 

@@ -43,6 +43,9 @@ func (s *Server) setReplication(w http.ResponseWriter, r *http.Request) error {
 	t, _ := s.broker.Topic(name) // SetReplicationFactor reports an unknown topic
 	factor := int(*body.ReplicationFactor)
 	warnings := fewerReplicasWarning("each partition of topic "+name, int(t.ReplicationFactor), factor)
+	if factor != int(t.ReplicationFactor) {
+		warnings = append(warnings, chosenMinInsyncWarning(s.redactConfigs(middleware.Identity(w), t), factor)...)
+	}
 	if err := s.ext.resizes.SetReplicationFactor(r.Context(), name, factor, throttle, body.ValidateOnly); err != nil {
 		return err
 	}

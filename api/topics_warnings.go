@@ -28,7 +28,7 @@ func (s *Server) creationWarnings(t server.Topic) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("topic %s has one replica although the cluster has %d nodes, so the loss of one disk "+
 			"loses acknowledged records; without replication_factor, it would get the cluster's default", t.Name, nodes))
 	}
-	return append(warnings, cappedWarnings(t, t.Configs)...)
+	return slices.Concat(warnings, cappedWarnings(t, t.Configs), chosenMinInsyncWarning(t, int(t.ReplicationFactor)))
 }
 
 // cappedWarnings names the configs that declare more than a topic provides. Kafka accepts those values too.
@@ -90,17 +90,28 @@ func (s *Server) configWarnings(ctx context.Context, who *auth.Identity, t serve
 		set[name] = deref(value)
 	}
 	warnings = append(warnings, cappedWarnings(t, set)...)
-	replicas := int32(t.ReplicationFactor)
-	switch least := min(after.MinInsyncReplicas, replicas); {
-	case least == before.MinInsyncReplicas || replicas == 1:
-	case least == 1:
-		warnings = append(warnings, fmt.Sprintf("with min.insync.replicas=1, topic %s can acknowledge a write that only 1 of its %d replicas has, "+
-			"so the loss of one disk can lose acknowledged records", t.Name, replicas))
-	case least == replicas:
-		warnings = append(warnings, fmt.Sprintf("with min.insync.replicas=%d, topic %s rejects writes while one of its %d replicas is down, "+
-			"also during a restart", least, t.Name, replicas))
+	if replicas := int32(t.ReplicationFactor); min(after.MinInsyncReplicas, replicas) != before.MinInsyncReplicas {
+		warnings = append(warnings, minInsyncWarning(t.Name, int(after.MinInsyncReplicas), int(replicas))...)
 	}
 	return warnings
+}
+
+// chosenMinInsyncWarning applies a topic's own min.insync.replicas to a number of replicas.
+func chosenMinInsyncWarning(t server.Topic, replicas int) []string {
+	least, _ := strconv.Atoi(strings.TrimSpace(t.Configs["min.insync.replicas"])) // 0 if it is not set
+	return minInsyncWarning(t.Name, least, replicas)
+}
+
+func minInsyncWarning(topic string, least, replicas int) []string {
+	switch {
+	case replicas > 1 && least == 1:
+		return []string{fmt.Sprintf("with min.insync.replicas=1, topic %s can acknowledge a write that only 1 of its %d replicas has, "+
+			"so the loss of one disk can lose acknowledged records", topic, replicas)}
+	case replicas > 1 && least >= replicas:
+		return []string{fmt.Sprintf("with min.insync.replicas=%d, topic %s rejects writes while one of its %d replicas is down, "+
+			"also during a restart", least, topic, replicas)}
+	}
+	return nil
 }
 
 // nextCheck says when deletions begin.
@@ -122,17 +133,20 @@ func (s *Server) valuesWith(t server.Topic, changes map[string]*string) topiccon
 func (s *Server) retentionWarnings(ctx context.Context, who *auth.Identity, topic string, retention time.Duration) []string {
 	text := retentionText(topic, retention)
 	ages := s.measureRecords(ctx, who, topic, s.now().UnixMilli()-retention.Milliseconds())
+	anyQueue := func(*queue.Queue) bool { return true }
 	switch {
 	case ages.older.possible():
-		queues := s.measureQueues(ctx, who, topic, func(*queue.Queue) bool { return true })
+		queues := s.measureQueues(ctx, who, topic, anyQueue)
 		for i := range queues {
 			queues[i].jobs.n = min(queues[i].jobs.n, ages.olderFrom(queues[i].partitions))
 		}
-		return append([]string{fmt.Sprintf("%s, so it will delete %s, and keep %s for now; %s", text, ages.older.of("record"), ages.newer.of("record"), nextCheck)},
-			backlogWarning("jobs will be deleted before they have run: %s among those records", queues)...)
+		return append([]string{fmt.Sprintf("%s, so it can delete %s that it has now, out of %s; %s, and later for records that share a segment "+
+			"with newer records or that arrived already old", text, ages.older.of("record"), ages.all.of("record"), nextCheck)},
+			backlogWarning("jobs can be deleted before they have run: among those records, %s", queues)...)
 	case ages.oldestNewer > 0:
-		return []string{fmt.Sprintf("%s, so it will begin to delete its %s at %s",
-			text, ages.all.of("record"), time.UnixMilli(ages.oldestNewer).Add(retention).UTC().Format(time.RFC3339))}
+		begins := time.UnixMilli(ages.oldestNewer).Add(retention).UTC().Format(time.RFC3339)
+		return append([]string{fmt.Sprintf("%s, so it can begin to delete its %s at %s", text, ages.all.of("record"), begins)},
+			backlogWarning("retention does not wait for jobs, also if they are delayed: %s", s.measureQueues(ctx, who, topic, anyQueue))...)
 	case retention < briefRetention:
 		return []string{text}
 	}
@@ -151,7 +165,7 @@ func (a *recordAges) olderFrom(partitions []queue.PartitionStatus) (n int64) {
 
 // sizeWarning is nil only if the topic is known to be within the limit.
 func (s *Server) sizeWarning(ctx context.Context, who *auth.Identity, t server.Topic, limit int64) []string {
-	text := fmt.Sprintf("with retention.bytes=%d, topic %s deletes the oldest records of each partition that has more than %s",
+	text := fmt.Sprintf("with retention.bytes=%d, topic %s can delete the oldest segments of each partition that has more than %s",
 		limit, t.Name, amount{n: limit}.of("byte"))
 	if s.ext.stats == nil || !s.authz.MayDescribe(who, auth.Topic, t.Name) {
 		return []string{text}

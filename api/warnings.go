@@ -155,8 +155,8 @@ func backlogWarning(format string, list []backlog) []string {
 	if len(names) == 0 {
 		return nil
 	}
-	if more := len(names) - maxNamedQueues; more > 0 {
-		names = append(names[:maxNamedQueues], fmt.Sprintf("and so do %d more", more))
+	if len(names) > maxNamedQueues {
+		names = append(names[:maxNamedQueues], "and other queues have some too")
 	}
 	return []string{fmt.Sprintf(format, strings.Join(names, ", "))}
 }

@@ -3235,7 +3235,7 @@ type Queue struct {
 	// Waiting Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts offsets, which can include delayed records and transaction markers.
 	Waiting int64 `json:"waiting"`
 
-	// Warnings Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the queue's present topics, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`.
+	// Warnings Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the topics that the queue already reads, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
 	// Where Absent if the queue delivers all records.
@@ -3640,7 +3640,7 @@ type QueueSettings struct {
 	// FilterError Ignored.
 	FilterError *string `json:"filter_error,omitempty"`
 
-	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in its present topics.
+	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in the topics that it already reads.
 	From *string `json:"from,omitempty"`
 
 	// HasKafkaConfigs Ignored.
@@ -4556,6 +4556,9 @@ type Topic struct {
 	// Stats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
 	Stats *TopicStats `json:"stats,omitempty"`
 
+	// UnevenReplication True if some partitions have fewer replicas than `replication_factor`. Otherwise absent.
+	UnevenReplication *bool `json:"uneven_replication,omitempty"`
+
 	// Warnings Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
@@ -4732,6 +4735,9 @@ type TopicSpec struct {
 
 	// ReplicationFactor The number of replicas per partition. Defaults to the cluster's default, which grows with the number of nodes up to 3.
 	ReplicationFactor *int32 `json:"replication_factor,omitempty"`
+
+	// ValidateOnly If true, only check the request. The status is then 200.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicStats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
@@ -22308,6 +22314,8 @@ type CreateTopicResponse503Headers struct {
 type CreateTopicResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Topic
 	// JSON201 the response for an HTTP 201 `application/json` response
 	JSON201 *Topic
 	// ApplicationproblemJSON400 the response for an HTTP 400 `application/problem+json` response
@@ -22340,6 +22348,11 @@ type CreateTopicResponse struct {
 	Headers429 *CreateTopicResponse429Headers
 	// Headers503 the parsed response headers for an HTTP 503 response
 	Headers503 *CreateTopicResponse503Headers
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r CreateTopicResponse) GetJSON200() *Topic {
+	return r.JSON200
 }
 
 // GetJSON201 returns the response for an HTTP 201 `application/json` response
@@ -34245,6 +34258,13 @@ func ParseCreateTopicResponse(rsp *http.Response) (*CreateTopicResponse, error) 
 	}
 
 	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Topic
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 201:
 		var dest Topic
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {

@@ -1547,6 +1547,9 @@ type Topic struct {
 	// Stats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
 	Stats *TopicStats `json:"stats,omitempty"`
 
+	// UnevenReplication True if some partitions have fewer replicas than `replication_factor`. Otherwise absent.
+	UnevenReplication *bool `json:"uneven_replication,omitempty"`
+
 	// Warnings Present in the response to a change that deletes records, maps keys to other partitions or lowers durability. Also returned with `validate_only`.
 	Warnings *[]string `json:"warnings,omitempty"`
 
@@ -1625,6 +1628,9 @@ type TopicSpec struct {
 
 	// ReplicationFactor The number of replicas per partition. Defaults to the cluster's default, which grows with the number of nodes up to 3.
 	ReplicationFactor *int32 `json:"replication_factor,omitempty"`
+
+	// ValidateOnly If true, only check the request. The status is then 200.
+	ValidateOnly *bool `json:"validate_only,omitempty"`
 }
 
 // TopicStats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
@@ -10354,6 +10360,20 @@ type CreateTopicRequestObject struct {
 
 type CreateTopicResponseObject interface {
 	VisitCreateTopicResponse(w http.ResponseWriter) error
+}
+
+type CreateTopic200JSONResponse Topic
+
+func (response CreateTopic200JSONResponse) VisitCreateTopicResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type CreateTopic201ResponseHeaders struct {

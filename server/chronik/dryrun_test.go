@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -15,7 +16,7 @@ schedules: [{name: s, cron: "0 1 1 1 *", topic: t, record: {value: v}}]}`, exitO
 	must(t, "a\nb\nc\n", "produce", "t")
 	for _, tt := range []struct{ line, says string }{
 		{"queue create r --topic t", "warning: queue \"r\" will deliver 3 existing records"},
-		{"queue alter q --from latest", "does not move in its present topics, where it has 3 unfinished jobs"},
+		{"queue alter q --from latest", "does not move, and keeps its 3 unfinished jobs"},
 		{"topic alter t --partitions 2", `queue "q" has 3 unfinished jobs`},
 		{"topic alter t --replication-factor 1", "topic t "},
 		{"topic alter t -c retention.ms=7", "warning: with retention.ms=7, topic t keeps records for 7 milliseconds"},
@@ -41,11 +42,11 @@ func TestApplyMovesATopicWithItsState(t *testing.T) {
 	applies(t, topics+"queues: [{name: a, topics: [mails, x]}, {name: b, topics: [y]}]", exitOK, "created")
 	must(t, "1\n2\n", "produce", "mails")
 	must(t, "", "queue", "purge", "a")
-	applies(t, topics+"queues: [{name: c, topics: [mails]}]", exitOK, `will deliver 2 existing records of topic mails, although queue "a" is done with 2`, "--dry-run")
+	applies(t, topics+"queues: [{name: c, topics: [mails]}]", exitOK, `will deliver 2 existing records of topic mails, although queue "a" has finished 2`, "--dry-run")
 	applies(t, topics+"queues: [{name: a, topics: [y], state_from: b}, {name: b, topics: [mails], state_from: a}]", exitFailed, "use two runs", "--allow-data-loss")
 
 	const moved = topics + "queues: [{name: a, topics: [x]}, {name: b, topics: [mails, y], state_from: a}]"
-	applies(t, moved, exitOK, "takes over 0 unfinished jobs", "--allow-data-loss")
+	applies(t, moved, exitOK, `queue "a" is not paused`, "--allow-data-loss")
 	if got := chronik(t, "", "queue", "describe", "b", "--output", "json"); !strings.Contains(got.out, `"waiting":0`) || strings.Contains(got.out, `"waiting":2`) {
 		t.Errorf("the canceled jobs wait again: %+v", got)
 	}
@@ -60,7 +61,8 @@ func TestExportHasOnlyAChosenReplicationFactor(t *testing.T) {
 		t.Fatalf("the export is\n%s", export)
 	}
 
-	t.Setenv("CHRONIK_SERVER", servertest.StartCluster(t, 3).Nodes[0].URL)
+	node := servertest.StartCluster(t, 3).Nodes[0]
+	t.Setenv("CHRONIK_SERVER", node.URL)
 	applies(t, export, exitOK, "warning: topic chosen has one replica although the cluster has 3 nodes")
 	const chosen = "topics: [{name: automatic, replication_factor: 3}, {name: chosen, replication_factor: %d, configs: {min.insync.replicas: %d}}]"
 	applies(t, fmt.Sprintf(chosen, 3, 2), exitOK, "0 created, 2 updated")
@@ -68,4 +70,30 @@ func TestExportHasOnlyAChosenReplicationFactor(t *testing.T) {
 	applies(t, fmt.Sprintf(chosen, 1, 1), exitFailed, "--allow-data-loss")
 	applies(t, fmt.Sprintf(chosen, 1, 1), exitOK, "will have 1 replica instead of 3", "--allow-data-loss")
 	applies(t, fmt.Sprintf(chosen, 4, 1), exitFailed, "the cluster has 3 node(s)")
+	if got := must(t, "", "topic", "create", "fragile", "-P", "2", "-R", "1", "-c", "min.insync.replicas=2", "-o", "json"); !strings.Contains(got, "acts as 1") {
+		t.Errorf("creation: %s", got)
+	}
+	applies(t, "topics: [{name: fragile, replication_factor: 2, configs: {min.insync.replicas: 2}}]", exitOK, "rejects writes while one of its 2", "--dry-run")
+
+	const uneven = "topics: [{name: uneven, partitions: 2, replication_factor: 3}]"
+	applies(t, uneven, exitOK, "1 created")
+	if _, err := node.Broker.Reassign(t.Context(), "uneven", 1, []server.NodeID{2}); err != nil {
+		t.Fatal(err)
+	}
+	applies(t, uneven, exitOK, "replication_factor: (3 or fewer) -> 3")
+	applies(t, uneven, exitOK, "no changes")
+}
+
+func TestTopicAlterChecksPartitionsAgainstTheNewPolicy(t *testing.T) {
+	withNode(t)
+	must(t, "", "topic", "create", "plain")
+	must(t, "", "topic", "create", "table", "-c", "cleanup.policy=compact")
+	for _, dryRun := range []string{"--dry-run=true", "--dry-run=false"} {
+		got := chronik(t, "", "topic", "alter", "plain", "-c", "cleanup.policy=compact", "-P", "4", dryRun)
+		if got.code != exitFailed || strings.Count(must(t, "", "export"), "compact") != 1 {
+			t.Errorf("%s: %+v", dryRun, got)
+		}
+	}
+	must(t, "", "topic", "alter", "table", "-c", "cleanup.policy=delete", "-P", "4", "--dry-run")
+	must(t, "", "topic", "alter", "table", "-c", "cleanup.policy=delete", "-P", "4")
 }

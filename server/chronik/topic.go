@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -225,6 +227,9 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
+	if c.Force, err = c.forces(ctx, api, changes); err != nil {
+		return err
+	}
 	var topic client.Topic
 	var warnings []string
 	for _, r := range c.requests(changes) {
@@ -244,6 +249,23 @@ func (c TopicAlterCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	_, err = fmt.Fprintf(streams.Err, "topic %s %s\n", topic.Name, c.outcome("altered"))
 	return err
+}
+
+// forces decides about added partitions by the new cleanup.policy. A node would know that only after it has changed,
+// when it is too late to reject the command, and not at all in a dry run.
+func (c TopicAlterCmd) forces(ctx context.Context, api *client.Client, changes map[string]*string) (bool, error) {
+	policy, changed := changes["cleanup.policy"]
+	if c.Force || !changed || c.Partitions == 0 {
+		return c.Force, nil
+	}
+	if policy == nil || !strings.Contains(*policy, "compact") {
+		return c.DryRun, nil
+	}
+	topic, err := api.Topic(ctx, c.Name)
+	if err == nil && int32(c.Partitions) > topic.Partitions {
+		err = errors.New("nothing was changed, because more partitions move the keys of a compacted topic away from their values; to add them anyway, use --force")
+	}
+	return false, err
 }
 
 // topicRequest is one request of a change. route follows the path of the topic.

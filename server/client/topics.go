@@ -26,6 +26,8 @@ type Topic struct {
 	WriteRules *WriteRules `json:"write_rules,omitempty"`
 	// AutomaticReplication means that nobody has chosen ReplicationFactor, so it grows with the cluster.
 	AutomaticReplication bool `json:"automatic_replication,omitempty"`
+	// UnevenReplication means that some partitions have fewer replicas than ReplicationFactor.
+	UnevenReplication bool `json:"uneven_replication,omitempty"`
 	// Warnings are set in the response to a change that deletes records, moves keys or lowers durability.
 	Warnings []string `json:"warnings,omitempty"`
 }

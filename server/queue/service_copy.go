@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 )
@@ -26,7 +27,7 @@ func (s *Service) StateSource(ctx context.Context, name string, added []string) 
 	case !slices.ContainsFunc(added, func(topic string) bool { return slices.Contains(source.Settings.Topics, topic) }):
 		return nil, invalid("state_from: queue %q reads none of the added topics; correct the name, or remove the field to start without its state", name)
 	case !s.entries.AwaitAllowed(ctx, format.CopiedStates):
-		return nil, fmt.Errorf("%w: state_from needs every node to be upgraded; %s", ErrNotUpgraded, s.entries.AwaitedNodes(ctx))
+		return nil, wireerr.New("state_from is not available until every node is upgraded; "+s.entries.AwaitedNodes(ctx), ErrNotUpgraded)
 	}
 	return source, nil
 }

@@ -122,7 +122,7 @@ func TestBrowserConfirmsARepeatOfJobs(t *testing.T) {
 	s.fill("stateFrom", "old")
 	s.await(`!document.querySelector("[data-confirmation]")`)
 	s.press("Create")
-	s.awaitText("takes over 0 unfinished jobs")
+	s.awaitText("is not paused")
 	if q, err := api.Queue(t.Context(), "new"); !client.IsStatus(err, 404) {
 		t.Fatalf("before the confirmation: %+v, %v", q, err)
 	}
@@ -131,4 +131,12 @@ func TestBrowserConfirmsARepeatOfJobs(t *testing.T) {
 	if q, err := api.Queue(t.Context(), "new"); err != nil || q.Waiting != 0 {
 		t.Errorf("%+v, %v", q, err)
 	}
+
+	s.show("topics")
+	s.press("New topic")
+	s.await(`document.querySelector("dialog[open]")`)
+	s.fill("name", "brief")
+	s.fill("configs", "retention.ms=7")
+	s.press("Create")
+	s.awaitText("Nothing has changed yet", "keeps records for 7 milliseconds")
 }

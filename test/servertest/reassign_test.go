@@ -149,7 +149,7 @@ func TestChosenNumberOfReplicasStays(t *testing.T) {
 	}
 	call(t, front, "PUT /v1/topics/reassigned/partitions/0/replicas", `{"replicas":[1,2]}`, asJSON).want(t, http.StatusAccepted)
 	call(t, front, "PUT /v1/topics/moved/partitions/0/replicas", `{"replicas":[3,2,1]}`, asJSON).want(t, http.StatusAccepted)
-	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":4}`, asJSON).want(t, http.StatusServiceUnavailable)
+	call(t, front, "PUT /v1/topics/resized/replication", `{"replication_factor":4}`, asJSON).want(t, http.StatusBadRequest)
 	if topic, _ := front.Broker.Topic("resized"); !topic.AutomaticReplication {
 		t.Error("a rejected request has fixed the replication factor")
 	}

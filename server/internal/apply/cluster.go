@@ -291,8 +291,16 @@ func (c *Cluster) readNames(ctx context.Context, m *manifest.Manifest, s *State)
 // Execute runs the steps in order, calls done after each, and stops at the first error.
 func (c *Cluster) Execute(ctx context.Context, steps []Step, done func(Step) error) error {
 	for _, step := range steps {
-		if err := c.Retry(ctx, func(ctx context.Context) error { return step.run(ctx, c.API) }); err != nil {
+		checked, attempts := *cmp.Or(step.Warnings, new(Warnings)), 0
+		err := c.Retry(ctx, func(ctx context.Context) error {
+			attempts++
+			return step.run(ctx, c.API)
+		})
+		if err != nil {
 			return step.failed(err)
+		}
+		if attempts > 1 && len(checked) > 0 && step.Warnings.IsZero() { // the retry may have found the change already made
+			step.Warnings.update(checked)
 		}
 		if err := done(step); err != nil {
 			return err

@@ -48,13 +48,8 @@ type Warnings []string
 // IsZero reports whether there are none.
 func (w *Warnings) IsZero() bool { return w == nil || len(*w) == 0 }
 
-// update replaces the warnings of a validation with those of the change, whose numbers are newer. A retry that
-// finds the change already made has no warnings, and keeps the earlier list.
-func (w *Warnings) update(texts []string) {
-	if len(texts) > 0 {
-		*w = texts
-	}
-}
+// update replaces the warnings of a validation with those of the change, which has seen the earlier steps.
+func (w *Warnings) update(texts []string) { *w = texts }
 
 // request must be safe to repeat.
 type request func(context.Context, *client.Client) error

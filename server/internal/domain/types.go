@@ -60,6 +60,8 @@ type Topic struct {
 	CreatedAt         time.Time
 	// AutomaticReplication means that nobody has chosen ReplicationFactor, so it is raised as nodes join.
 	AutomaticReplication bool
+	// UnevenReplication means that some partitions have fewer replicas than ReplicationFactor.
+	UnevenReplication bool
 }
 
 // PartitionInfo is one partition's metadata, and its offsets if this node knows them.

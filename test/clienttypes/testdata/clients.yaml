@@ -101,7 +101,7 @@ go:
     - reason: The client has no option for these, so the node's default applies.
       names: >-
         Client.AddPartitions.validate_only Client.AlterTopic.validate_only Poll.instance,max_bytes,min_bytes
-        PushSpec.header_names Receive.max_bytes TransactionRequest.commit,id
+        PushSpec.header_names Receive.max_bytes TopicSpec.validate_only TransactionRequest.commit,id
     - reason: Registry.Import sends them in a SchemaVersion.
       names: Schema.guid,id,version
     - reason: RedriveWhere adds it to its map after the first page.
@@ -225,7 +225,8 @@ python:
       reason: The client has no option for these, so the node's default applies.
       names: >-
         GroupPoll.min_bytes OffsetReset.metadata,mirrored QueueReceive.max_bytes RegistryConfigUpdate.normalize
-        RegistrySchemaRequest.guid,metadata,ruleSet TopicPatch.validate_only TopicSettings.validate_only AddPartitions.validate_only
+        RegistrySchemaRequest.guid,metadata,ruleSet TopicPatch.validate_only TopicSettings.validate_only
+        AddPartitions.validate_only TopicSpec.validate_only
     - reason: The transport logs the warnings of every response to a change.
       names: QueuePage.warnings
     - reason: The client has no option for these, so the node's default applies.

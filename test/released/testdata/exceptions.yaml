@@ -57,6 +57,7 @@
   changes:
     - "server/internal/broker/topicadmin: Admin.CheckGrowth: new exported name"
     - "server/internal/domain: Topic.AutomaticReplication: new exported name"
+    - "server/internal/domain: Topic.UnevenReplication: new exported name"
     - "server/queue: Service.ConfigureFrom: new exported name"
     - "server/queue: Service.StateSource: new exported name"
     - "server: Broker.CheckGrowth: new exported name"

@@ -38,8 +38,12 @@ export function NewTopic(/** @type {UI.Dialog} */ {close}) {
   const body = requestBody(form);
   const commands = [['Create this topic', curl('POST', '/v1/topics', {body})]];
   const submit = () => post('/v1/topics', {body}).then((topic) => navigate(href(['topics', topic.name])));
+  // A node of 0.5.0 rejects validate_only, and has no warnings.
+  const validate = () => post('/v1/topics', {body: {...body, validate_only: true}})
+    .then((topic) => topic.warnings, (error) => (error.code === 'unknown_field' ? undefined : Promise.reject(error)));
   return html`
-    <${FormDialog} title="New topic" button="Create" submit=${submit} close=${close} commands=${commands}>
+    <${FormDialog} title="New topic" button="Create" submit=${submit} validate=${validate} close=${close}
+      commands=${commands}>
       <${Field} label="Name" hint="Letters, digits, “.”, “_” and “-”">
         <input name="name" autofocus required autocomplete="off" spellcheck=${false} value=${form.name}
           onInput=${set('name')} />

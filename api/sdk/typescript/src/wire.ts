@@ -561,7 +561,7 @@ export interface components {
             has_kafka_configs?: boolean;
             /** @description Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ from the stored ones. The audit log records each such response. */
             changed_secrets?: string[];
-            /** @description Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the queue's present topics, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`. */
+            /** @description Present in the response to a change that delivers existing records, that skips or reorders jobs, that has no effect on the topics that the queue already reads, or that discards the webhook or one of its headers without naming it. Also returned with `validate_only`. */
             warnings?: string[];
             /** Format: date-time */
             created_at: string;
@@ -885,7 +885,7 @@ export interface components {
         QueueSettings: {
             /** @description The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed. */
             topics?: string[];
-            /** @description Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in its present topics. */
+            /** @description Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter. A change does not move the queue in the topics that it already reads. */
             from?: string | null;
             /** @description The name of another queue, for a rename or for a topic that moves between queues. Each added topic that this other queue reads too starts with a copy of its state instead of at `from`, so finished, canceled and dead jobs are not repeated. It requires Read on that queue's group. The name is not stored, and has no effect if no topic is added. */
             state_from?: string | null;
@@ -1255,6 +1255,8 @@ export interface components {
             replication_factor: number;
             /** @description True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent. */
             automatic_replication?: boolean;
+            /** @description True if some partitions have fewer replicas than `replication_factor`. Otherwise absent. */
+            uneven_replication?: boolean;
             /** @description The configs that were set explicitly. */
             configs: {
                 [key: string]: string;

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -36,6 +37,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), AutomaticReplication: !t.RFExplicit,
+			UnevenReplication: slices.ContainsFunc(t.Partitions, func(p meta.Partition) bool { return len(p.Assigned()) < int(rf) }),
 		},
 		Values: values,
 		Limits: domain.TopicLimits{

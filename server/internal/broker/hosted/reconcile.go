@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -225,6 +226,9 @@ func (h *Replicas) updatePartitions(list []meta.PartitionChanged) {
 		for _, p := range e.Partitions {
 			next.Topic.ReplicationFactor = max(next.Topic.ReplicationFactor, int16(len(p.State().Assigned())))
 		}
+		next.Topic.UnevenReplication = slices.ContainsFunc(e.Partitions, func(p *PartitionEntry) bool {
+			return len(p.State().Assigned()) < int(next.Topic.ReplicationFactor)
+		})
 		set = append(set, &next)
 	}
 	if len(set) > 0 {

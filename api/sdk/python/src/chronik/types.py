@@ -1009,6 +1009,10 @@ class Topic(TypedDict):
     """
     True if nobody has chosen `replication_factor`, so that it grows with the cluster. Otherwise absent.
     """
+    uneven_replication: NotRequired[bool]
+    """
+    True if some partitions have fewer replicas than `replication_factor`. Otherwise absent.
+    """
     configs: dict[str, str]
     """
     The configs that were set explicitly.
