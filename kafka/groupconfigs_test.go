@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"bytes"
 	"log/slog"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -199,4 +200,44 @@ func TestDeadLetterConfigsCannotDivertRecords(t *testing.T) {
 	if got := b.definition("s").Settings; got.DeadLetterTopic != "mine" || got.DeadLetterOwner.Principal != "User:alice" {
 		t.Errorf("the settings are %+v", got)
 	}
+}
+
+func TestDeadLetterTopicDoesNotChangeTheFormOfLetters(t *testing.T) {
+	t.Parallel()
+	const reject = 3
+	j := startJobs(t, 1)
+	m := j.member("m")
+	overHTTP := func(topic string) {
+		s := j.definition(theGroup).Settings
+		s.DeadLetterTopic, s.DeadLetterOwner = topic, &queue.Owner{Principal: "User:creator"}
+		j.define(t, theGroup, s)
+	}
+	overKafka := func(topic *string) { j.producer.firstError(nil, groupConfig(theGroup, letterTopicConfig, topic)) }
+	wantCopy := func(want string) {
+		t.Helper()
+		if got := j.producer.described(kmsg.ConfigResourceTypeGroupConfig, theGroup)[letterCopyConfig]; got != want {
+			t.Errorf("%s is %s, want %s", letterCopyConfig, got, want)
+		}
+	}
+	overHTTP("first")
+	before := j.definition(theGroup).Settings
+	overKafka(new("first"))
+	if after := j.definition(theGroup).Settings; !reflect.DeepEqual(before, after) {
+		t.Errorf("the same topic has changed %+v to %+v", before, after)
+	}
+	overKafka(new("second"))
+	wantCopy("true")
+	j.put(0, "payload")
+	m.want(m.waiting(), "0:0-0#1")
+	m.want(m.acknowledgement(acked(0, 0, reject)), "")
+	if letter := j.consume(t, "second", 1)[0]; string(letter.Value) != "payload" {
+		t.Errorf("the letter has the value %q", letter.Value)
+	}
+	overKafka(nil)
+	overKafka(new("third"))
+	wantCopy("true")
+
+	j.producer.firstError(nil, groupConfig(theGroup, letterCopyConfig, nil))
+	overHTTP("fourth")
+	wantCopy("false")
 }

@@ -55,10 +55,9 @@ const (
 func shareConfigs() []shareConfig {
 	return []shareConfig{
 		{name: deadLetterCopy, initial: "false", kind: kmsg.ConfigTypeBoolean, parse: oneOf("true", "false"),
-			doc: "Whether a dead letter has the key, value and headers of its record. The default is true for a topic that was chosen over HTTP.",
+			doc: "Whether a dead letter has the key, value and headers of its record. The default is true if dead letters were turned on over HTTP.",
 			get: func(s *queue.Settings) string {
-				chosenOverHTTP := s.DeadLetterTopic != "" && s.DeadLetterTopic != s.KafkaConfigs[deadLetterTopic]
-				return cmp.Or(s.KafkaConfigs[deadLetterCopy], strconv.FormatBool(chosenOverHTTP))
+				return cmp.Or(s.KafkaConfigs[deadLetterCopy], strconv.FormatBool(hasHTTPLetters(s)))
 			}},
 		{name: deadLetterTopic, kind: kmsg.ConfigTypeString, parse: topicOrEmpty,
 			doc: "The topic that gets a dead letter for each record that is rejected or reaches the delivery limit.",
@@ -101,6 +100,11 @@ func shareConfigs() []shareConfig {
 		{name: shareSessionTimeout, initial: strconv.Itoa(defaultShareSession), kind: kmsg.ConfigTypeInt,
 			parse: intBetween(45_000, 60_000), doc: "How long a member stays in the group without a heartbeat."},
 	}
+}
+
+// hasHTTPLetters reports whether dead letters were turned on over HTTP. They keep that form, whoever changes their topic.
+func hasHTTPLetters(s *queue.Settings) bool {
+	return s.DeadLetterTopic != "" && s.KafkaConfigs[deadLetterTopic] == ""
 }
 
 // shareTimes returns the session timeout and the heartbeat interval of a queue's members.
@@ -208,7 +212,7 @@ func (c *shareConfig) check(value string) (canonical string, err error) {
 
 // changeShareConfigs applies changes to s. A nil value restores the default.
 func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
-	configs := shareConfigs()
+	configs, overHTTP := shareConfigs(), hasHTTPLetters(s)
 	texts := map[string]string{}
 	maps.Copy(texts, s.KafkaConfigs)
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
@@ -233,6 +237,12 @@ func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
 		}
 		if c.set != nil {
 			c.set(s, canonical)
+		}
+	}
+	if overHTTP {
+		delete(texts, deadLetterTopic) // it would select Kafka's form
+		if _, named := changes[deadLetterCopy]; !named && s.DeadLetterTopic == "" {
+			texts[deadLetterCopy] = cmp.Or(texts[deadLetterCopy], "true") // for the next topic
 		}
 	}
 	if s.KafkaConfigs = texts; len(texts) == 0 {
@@ -271,10 +281,15 @@ func setShareConfigs(s *queue.Settings) map[string]string {
 func (k *Listener) alterShareConfigs(ctx context.Context, call *call, name string, changes map[string]*string, validateOnly bool) error {
 	change := func(current *queue.Settings) (queue.Settings, error) {
 		s := settingsOrDefaults(current)
+		owner, before := s.DeadLetterOwner, setShareConfigs(&s)
 		err := changeShareConfigs(&s, changes)
 		_, topicNamed := changes[deadLetterTopic]
 		if _, copyNamed := changes[deadLetterCopy]; err == nil && (topicNamed || copyNamed) {
 			err = call.authorizeDeadLetters(&s)
+			if after := setShareConfigs(&s); after[deadLetterTopic] == before[deadLetterTopic] &&
+				(after[deadLetterCopy] == "true") == (before[deadLetterCopy] == "true") {
+				s.DeadLetterOwner = owner // the client has only repeated the values
+			}
 		}
 		return s, err
 	}

@@ -15,10 +15,8 @@ const (
 	deadOmittedHeader = deadHeaderPrefix + "record-omitted"
 )
 
-// hasKafkaLetters reports whether a Kafka client has chosen the dead-letter topic, whose readers then expect the form of KIP-1191.
-func (s *Settings) hasKafkaLetters() bool {
-	return s.DeadLetterTopic == s.KafkaConfigs[format.DeadLetterTopicConfig]
-}
+// hasKafkaLetters reports whether a Kafka client has turned dead letters on, whose readers then expect the form of KIP-1191.
+func (s *Settings) hasKafkaLetters() bool { return s.KafkaConfigs[format.DeadLetterTopicConfig] != "" }
 
 // omitsRecords reports whether dead letters only refer to their records, which is Kafka's default.
 func (s *Settings) omitsRecords() bool {

@@ -30,3 +30,10 @@ func TestDeadLetterConfigsNeedTheirFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestOmittingRecordsDoesNotDependOnTheTopicName(t *testing.T) {
+	s := Settings{DeadLetterTopic: "renamed", KafkaConfigs: map[string]string{format.DeadLetterTopicConfig: "first"}}
+	if !s.omitsRecords() || !s.hasKafkaLetters() {
+		t.Error("a new topic has changed the form of the letters")
+	}
+}
