@@ -306,6 +306,20 @@ func TestSignerChoosesTheSuccessStatus(t *testing.T) {
 	}
 }
 
+func TestSignedWriteStoresBaggageOnlyIfKept(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	for topic, want := range map[string]int{"dropped": 0, "kept": 1} {
+		keep := []string{"", `"baggage"`}[want]
+		path := signURL(t, n, fmt.Sprintf(`{"topic":%q,"operation":"write","keep_headers":[%s]}`, topic, keep))
+		bad(t, n, "POST "+path, []byte("a"), header{"Baggage", "role=admin"}).want(http.StatusCreated)
+		page := call(t, n, "GET /v1/topics/"+topic+"/records", nil).want(http.StatusOK).body
+		if strings.Count(string(page), "role=admin") != want {
+			t.Errorf("%s: %s", topic, page)
+		}
+	}
+}
+
 func TestSignedKeyThatIsNotUTF8IsReported(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t)

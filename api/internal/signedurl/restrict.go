@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/telemetry"
 )
 
 // Restrict checks that r stays within the URL's scope, and rewrites it as the ordinary request that the issuer would
@@ -38,7 +39,8 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 		return err
 	}
 	takeStatus(r, query)
-	r.URL.RawQuery = query.Encode() // so that the handler parses exactly what was checked
+	*r = *r.WithContext(telemetry.WithBaggage(r.Context(), "")) // it is stored only as a kept header
+	r.URL.RawQuery = query.Encode()                             // so that the handler parses exactly what was checked
 	return c.restrictHeaders(r.Header)
 }
 
@@ -71,7 +73,7 @@ func (c *Claims) optionalParams() []string {
 
 func (c *Claims) restrictHeaders(h http.Header) error {
 	// The holder must not choose the issuer's quota, or be redirected without the signature. Its own credentials do not count.
-	for _, name := range [...]string{quota.ClientIDHeader, "Prefer", "Log-Hop", "Authorization"} {
+	for _, name := range [...]string{quota.ClientIDHeader, "Prefer", "Log-Hop", "Authorization", "Baggage"} {
 		h.Del(name)
 	}
 	if h["Producer-Id"] != nil { // a higher epoch would fence the issuer's own producer
