@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/route"
 	shards "github.com/chroniklog/chronik/server/shard"
@@ -62,6 +63,9 @@ type Options struct {
 	// LoadWait is how long a request waits for a shard that loads, and
 	// WriteWait for a write. Defaults 5 s, 15 s.
 	LoadWait, WriteWait time.Duration
+	// LoadEvery is how often the shards that this node leads are loaded without a request, so that idle groups
+	// have metrics and their offsets expire. 0 means never.
+	LoadEvery time.Duration
 	// IsQueue reports whether a queue has this name, which no new group may then take. Optional.
 	IsQueue func(name string) bool
 	// InitialPartitions returns how many partitions a topic was created with, or 0 if that is unknown. Optional.
@@ -117,6 +121,11 @@ func New(o Options) *Coordinator {
 	c.router = route.Router[request, response]{
 		Topic: route.Topic{Metadata: o.Topics, Spec: route.CompactedSpec(Topic, o.Partitions), PartitionOf: PartitionOf},
 		Node:  o.Node, Now: o.Now, Find: c.Find, Handle: c.handle, Errors: wireerr.Table(ForwardedErrors()),
+	}
+	if o.LoadEvery > 0 {
+		c.shards.Go(func() {
+			retry.Every(c.shards.Context(), o.LoadEvery, func() { c.shards.Lead(c.router.Topic.Partitions()) })
+		})
 	}
 	return c
 }

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
+
+// groupLoadInterval is how long the metrics of an idle group can be missing after this node has become its coordinator.
+const groupLoadInterval = 5 * time.Second
 
 // newCoordinator makes the coordinator of the groups whose log this node leads.
 func (n *Node) newCoordinator() *coordinator.Coordinator {
@@ -26,6 +30,7 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 			InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout,
 			UpgradeForgetsOwners: n.o.Tuning.GroupUpgradeForgetsOwners,
 		},
+		LoadEvery:         groupLoadInterval,
 		OffsetRetention:   n.cfg.GroupOffsetRetention,
 		StoresMixedGroups: func() bool { return metadata.Allows(format.MixedGroups) },
 		IsRestoring: func(id server.TopicID) bool {

@@ -19,6 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // ends are partitions of 0 to 100, but for those of topic "lost".
@@ -276,4 +277,20 @@ func TestExpiryIsAnnouncedAndLogged(t *testing.T) {
 	if strings.Count(got, "have expired") != 2 || !strings.Contains(got, "group=old offsets=2") || !strings.Contains(got, "group=both offsets=1") {
 		t.Errorf("logged %s", got)
 	}
+}
+
+func TestIdleGroupHasMetricsAfterAFailover(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked())
+	ctx := within(t, time.Minute)
+	if _, err := n.Broker.CreateTopic(ctx, server.TopicSpec{Name: "t", Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	old := start(t, n, coordinator.Options{})
+	err := old.Commit(ctx, coordinator.Committer{Group: "idle", Generation: -1}, map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.Close()
+	m := coordinator.NewCollector(start(t, n, coordinator.Options{LoadEvery: time.Millisecond}), ends{})
+	wait.Until(t, "the group has its expiry metric", func() bool { return testutil.CollectAndCount(m, "chronik_group_offsets_expiry_seconds") == 1 })
 }

@@ -85,3 +85,7 @@
 - reason: Only a filter sees the operands of its comparisons, and reads and queues report their mismatch.
   changes:
     - "server/search: Filter.Mismatch: new exported name"
+
+- reason: Only a node's own coordinator may load shards without a request, and package node configures it.
+  changes:
+    - "server/coordinator: Options.LoadEvery: new exported name"
