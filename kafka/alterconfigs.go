@@ -149,10 +149,15 @@ func (k *Listener) findTarget(call *call, r configResource) (*configTarget, erro
 				return nil, fmt.Errorf("%w: %q is not a broker id", errResource, r.name)
 			}
 		}
+		set := k.broker.NodeConfigs(int32(id))
 		return &configTarget{
-			set: k.broker.NodeConfigs(int32(id)), entries: dynamicNodeConfigs(),
+			set: set, entries: dynamicNodeConfigs(),
 			change: func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
-				return k.broker.AlterNodeConfigs(ctx, int32(id), changes, validateOnly)
+				err := k.broker.AlterNodeConfigs(ctx, int32(id), changes, validateOnly)
+				if err == nil && !validateOnly {
+					k.warnNodeNotInEffect(set, changes)
+				}
+				return err
 			},
 		}, nil
 	}

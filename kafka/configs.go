@@ -213,6 +213,30 @@ func (k *Listener) warnNotInEffect(t server.Topic, isNew func(name string) bool)
 	}
 }
 
+// nodeValueInEffect returns the value as which a node config acts. It can differ for the default of a topic config.
+func (k *Listener) nodeValueInEffect(name, value string) string {
+	if config := topicconfig.Default(name); config != "" {
+		for _, e := range k.broker.DescribeConfigs(server.Topic{Configs: map[string]string{config: value}}) {
+			if e.Name == config {
+				return e.Value
+			}
+		}
+	}
+	return value
+}
+
+// warnNodeNotInEffect is warnNotInEffect for the changes of node configs.
+func (k *Listener) warnNodeNotInEffect(before map[string]string, changes map[string]*string) {
+	for name, declared := range changes {
+		if declared == nil || *declared == before[name] {
+			continue
+		}
+		if value := k.nodeValueInEffect(name, *declared); value != *declared {
+			k.log.Warn("a node config asks for more than topics provide", "config", name, "declared", *declared, "in_effect", value)
+		}
+	}
+}
+
 // topicSource returns the source of a topic config's value. node is the name of the node config that gives its default.
 func topicSource(layers []configLayer, e *server.ConfigEntry, node string) kmsg.ConfigSource {
 	if !e.IsDefault {
@@ -226,7 +250,7 @@ func (k *Listener) clusterDefaultConfigs() (list []configDescription) {
 	source, values := kmsg.ConfigSourceDynamicDefaultBrokerConfig, k.broker.NodeConfigs(server.AllNodes)
 	for _, e := range dynamicNodeConfigs() {
 		if value, ok := values[e.Name]; ok {
-			c := describe(e.Name, value, source, typeOf(e.Kind))
+			c := describe(e.Name, k.nodeValueInEffect(e.Name, value), source, typeOf(e.Kind))
 			addSynonym(&c, e.Name, value, source)
 			list = append(list, c)
 		}
@@ -264,7 +288,7 @@ func (k *Listener) nodeConfigs() []configDescription {
 		value := e.Default
 		for _, l := range slices.Backward(layers) {
 			if v, ok := l.values[e.Name]; ok {
-				value = v
+				value = k.nodeValueInEffect(e.Name, v)
 			}
 		}
 		if value == "" {

@@ -192,3 +192,24 @@ func TestToolsFindTheBrokerVersion(t *testing.T) {
 		t.Errorf("Alter is not an authorized operation: %+v, %v", cluster, err)
 	}
 }
+
+func TestNodeConfigsAreDescribedAsInEffect(t *testing.T) {
+	t.Parallel()
+	var log logBuffer
+	adm := startWith(t, log.option).admin(t)
+	for broker := range int32(2) {
+		for _, tt := range []struct{ name, declared, want string }{
+			{"unclean.leader.election.enable", "true", "false"}, {"message.max.bytes", "200000000", "67108864"}, {"log.retention.ms", "5000", "5000"},
+		} {
+			if err := alterNode(t, adm, broker, tt.name, tt.declared); err != nil {
+				t.Fatal(err)
+			}
+			if c, _ := configOf(t, adm, broker, "", tt.name); c.MaybeValue() != tt.want {
+				t.Errorf("broker %d: %s is %s, want %s", broker, tt.name, c.MaybeValue(), tt.want)
+			}
+		}
+	}
+	if got := log.count("a node config asks for more"); got != 4 {
+		t.Errorf("%d warnings, want 4", got)
+	}
+}
