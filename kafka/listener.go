@@ -136,6 +136,7 @@ type Listener struct {
 	log          *slog.Logger
 	trimWarnings *rate.Limiter // see warnTrimmed
 	unsupported  unsupportedLog
+	loopWarning  rate.Sometimes // see rejectOwnDeadLetters
 	limits       Limits
 	settings     []Setting
 	changing     func() []Setting // Options.ClusterSettings
@@ -175,7 +176,7 @@ func New(o Options) *Listener {
 		tracer: o.Tracer, settings: o.Settings, changing: o.ClusterSettings, apis: table(o.Groups != nil, o.Security != nil),
 		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
 		standbys: o.Standbys, trimWarnings: rate.NewLimiter(rate.Every(trimWarningInterval), trimWarningBurst),
-		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
+		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes), loopWarning: rate.Sometimes{Interval: time.Second},
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{}, ext: extensionsOf(&o),
 	}
 	k.keys = k.advertised()

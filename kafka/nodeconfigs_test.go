@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -211,5 +212,14 @@ func TestNodeConfigsAreDescribedAsInEffect(t *testing.T) {
 	}
 	if got := log.count("a node config asks for more"); got != 4 {
 		t.Errorf("%d warnings, want 4", got)
+	}
+}
+
+func TestOffsetRetentionOfANodeNamesItsAlternatives(t *testing.T) {
+	t.Parallel()
+	change := []kadm.AlterConfig{{Name: "offsets.retention.minutes", Value: new("43200")}}
+	done, err := start(t, kafka.Limits{}).admin(t).AlterBrokerConfigs(within(t, 10*time.Second), change)
+	if err != nil || !strings.Contains(done[0].ErrMessage, "--group-offset-retention, or set the group config offsets.retention.minutes") {
+		t.Errorf("got %+v, %v", done, err)
 	}
 }

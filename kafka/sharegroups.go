@@ -100,10 +100,21 @@ func (k *Listener) addTopics(ctx context.Context, call *call, name string, topic
 			if err := call.authorizeNewTopic(name, &s, topic); err != nil {
 				return s, err
 			}
+			if topic == s.DeadLetterTopic {
+				return s, k.rejectOwnDeadLetters(name, topic)
+			}
 			s.Topics = append(s.Topics, topic)
 		}
 		return s, nil
 	})
+}
+
+// rejectOwnDeadLetters also logs its error, because librdkafka shows only the error code of a heartbeat.
+func (k *Listener) rejectOwnDeadLetters(name, topic string) error {
+	err := fmt.Errorf("%w: share group %q cannot read its own dead-letter topic %q; use another group id, or set the group config %s to another topic",
+		queue.ErrInvalidSettings, name, topic, deadLetterTopic)
+	k.loopWarning.Do(func() { k.log.Warn("rejected a topic of a share group", "error", err) })
+	return err
 }
 
 func settingsOrDefaults(current *queue.Settings) queue.Settings {

@@ -57,6 +57,9 @@ func CheckNode(name, value string) error {
 	}
 	d := ofNode(name)
 	switch {
+	case name == "offsets.retention.minutes":
+		return fmt.Errorf("%w: %s cannot be changed for a node at runtime; start the nodes with --group-offset-retention, "+
+			"or set the group config %[2]s on each group", ErrInvalid, name)
 	case d == nil:
 		return fmt.Errorf("%w: %q is not a node config that can be changed at runtime", ErrInvalid, clip(name))
 	case d.name == "cleanup.policy", d.name == "min.insync.replicas":
