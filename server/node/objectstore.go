@@ -29,6 +29,7 @@ func (n *Node) openObjectStore() (err error) {
 	if n.objects.store, err = objstore.Open(n.cfg.ObjectStore); err != nil {
 		return fmt.Errorf("--object-store: %w", err)
 	}
+	n.objects.store.SetLogger(n.log)
 	return nil
 }
 

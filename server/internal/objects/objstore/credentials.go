@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"os"
@@ -37,6 +38,7 @@ type provider struct {
 	url      storeurl.URL
 	instance *credentials.IAM // nil for other sources
 	now      func() time.Time
+	log      *slog.Logger
 
 	mu                sync.Mutex
 	current, previous credentials.Value
@@ -44,7 +46,7 @@ type provider struct {
 }
 
 func newProvider(u storeurl.URL, transport http.RoundTripper) (*provider, error) {
-	p := &provider{url: u, now: time.Now}
+	p := &provider{url: u, now: time.Now, log: slog.New(slog.DiscardHandler)}
 	if u.Credentials == storeurl.Instance {
 		p.instance = &credentials.IAM{Region: u.Region, Client: &http.Client{
 			Transport: transport, Timeout: instanceTimeout,
@@ -87,6 +89,7 @@ func (p *provider) RetrieveWithCredContext(cc *credentials.CredContext) (credent
 	if err != nil && p.instance != nil {
 		// A refresh starts well before the keys expire.
 		if p.retryAt = p.now().Add(refreshPause); p.now().Before(p.current.Expiration) {
+			p.log.Warn("the object store's credentials were not refreshed", "valid_until", p.current.Expiration, "error", err)
 			return p.current, nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -93,6 +94,8 @@ func TestFailedRefreshKeepsValidKeys(t *testing.T) {
 	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", url)
 	p.now = func() time.Time { return now }
 	p.instance.CurrentTime = p.now
+	var log strings.Builder
+	(&Store{backend: &bucket{credentials: p}}).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
 	cache := credentials.New(p)
 	for _, step := range []struct {
 		at               time.Duration
@@ -113,5 +116,8 @@ func TestFailedRefreshKeepsValidKeys(t *testing.T) {
 		if v.AccessKeyID != step.want || requests.Load() != step.requests || strings.Contains(fmt.Sprint(err), "503") != (step.want == "") {
 			t.Fatalf("%+v: got the key %q after %d requests: %v", step, v.AccessKeyID, requests.Load(), err)
 		}
+	}
+	if got := log.String(); strings.Count(got, "level=WARN") != 2 || strings.Count(got, "503 Service Unavailable") != 2 {
+		t.Errorf("want a warning with the cause for each attempt while the keys were valid, got %s", got)
 	}
 }

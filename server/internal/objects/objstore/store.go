@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync/atomic"
@@ -98,6 +99,13 @@ func Open(url string) (*Store, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// SetLogger makes the store log the failures that no request returns. Call it before the first request.
+func (s *Store) SetLogger(log *slog.Logger) {
+	if b, ok := s.backend.(*bucket); ok {
+		b.credentials.log = log
+	}
 }
 
 // Close closes idle connections.
