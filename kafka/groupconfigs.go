@@ -30,7 +30,7 @@ const defaultConsumerSession, defaultConsumerHeartbeat = 45_000, 5_000
 // metadata, and do not create a group. Those without effect have no default, and are described only if they are set.
 func consumerConfigs() []shareConfig {
 	idle := func(name string, kind kmsg.ConfigType, parse func(string) (string, error)) shareConfig {
-		return shareConfig{name: name, kind: kind, parse: parse, doc: "Has no effect."}
+		return shareConfig{name: name, kind: kind, parse: parse, doc: "Without effect."}
 	}
 	count := func(name string) shareConfig { return idle(name, kmsg.ConfigTypeInt, intBetween(0, math.MaxInt32)) }
 	return []shareConfig{
@@ -58,7 +58,7 @@ func consumerConfigs() []shareConfig {
 
 func shortText(value string) (string, error) {
 	if len(value) > 256 {
-		return "", errors.New("must be a text of at most 256 bytes")
+		return "", errors.New("must be at most 256 bytes")
 	}
 	return value, nil
 }
