@@ -245,12 +245,14 @@ func TestDeadLetterTopicDoesNotChangeTheFormOfLetters(t *testing.T) {
 func TestReadingOwnDeadLettersIsRejectedWithARemedy(t *testing.T) {
 	t.Parallel()
 	var log logBuffer
-	j := startJobs(t, 1, log.option)
-	j.producer.firstError(nil, groupConfig("loop", letterTopicConfig, new("jobs")))
-	req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "loop", MemberID: "m", SubscribedTopicNames: []string{"jobs"}}
-	resp := j.producer.do(req).(*kmsg.ShareGroupHeartbeatResponse)
+	b := startWith(t, log.option)
+	b.topic(t, "jobs", 1, nil)
+	admin := b.as(t, "admin")
+	admin.makeGroup("jobs")
+	admin.firstError(nil, groupConfig("loop", letterTopicConfig, new("jobs")))
+	resp := admin.beat(kerr.InvalidRequest, "loop", 0, "jobs")
 	const remedy = "use another group id, or set the group config " + letterTopicConfig
-	if resp.ErrorCode != kerr.InvalidRequest.Code || !strings.Contains(*resp.ErrorMessage, remedy) || log.count(remedy) != 1 {
+	if !strings.Contains(*resp.ErrorMessage, remedy) || log.count(remedy) != 1 {
 		t.Errorf("got %+v and %d log lines", resp, log.count(remedy))
 	}
 }

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -197,10 +198,13 @@ func TestToolsFindTheBrokerVersion(t *testing.T) {
 func TestNodeConfigsAreDescribedAsInEffect(t *testing.T) {
 	t.Parallel()
 	var log logBuffer
-	adm := startWith(t, log.option).admin(t)
+	b := startWith(t, log.option)
+	adm := b.admin(t)
+	_, replicas, _ := b.Broker.Internals()
+	limit := strconv.Itoa(min(64<<20, replicas.MaxBatchBytes()))
 	for broker := range int32(2) {
 		for _, tt := range []struct{ name, declared, want string }{
-			{"unclean.leader.election.enable", "true", "false"}, {"message.max.bytes", "200000000", "67108864"}, {"log.retention.ms", "5000", "5000"},
+			{"unclean.leader.election.enable", "true", "false"}, {"message.max.bytes", "200000000", limit}, {"log.retention.ms", "5000", "5000"},
 		} {
 			if err := alterNode(t, adm, broker, tt.name, tt.declared); err != nil {
 				t.Fatal(err)

@@ -81,6 +81,16 @@ func (j *kafkaBroker) PartitionStates(topic string) ([]server.PartitionInfo, err
 	return j.Broker.PartitionStates(topic)
 }
 
+// DescribeConfigs of a topic without a name or id shows only node configs, and so needs their permission.
+func (j *kafkaBroker) DescribeConfigs(t server.Topic) []server.ConfigEntry {
+	method := "Broker.DescribeConfigs"
+	if t.Name == "" && t.ID == (server.TopicID{}) {
+		method = "Broker.NodeConfigs"
+	}
+	j.touch(context.Background(), method, t.Name)
+	return j.Broker.DescribeConfigs(t)
+}
+
 func (j *kafkaBroker) NodeConfigs(id server.NodeID) map[string]string {
 	j.touch(context.Background(), "Broker.NodeConfigs", "")
 	return j.Broker.NodeConfigs(id)
