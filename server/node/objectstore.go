@@ -29,7 +29,7 @@ func (n *Node) openObjectStore() (err error) {
 	if n.objects.store, err = objstore.Open(n.cfg.ObjectStore); err != nil {
 		return fmt.Errorf("--object-store: %w", err)
 	}
-	n.objects.store.SetLogger(n.log)
+	objstore.SetLogger(n.objects.store, n.log)
 	return nil
 }
 

@@ -95,7 +95,7 @@ func TestFailedRefreshKeepsValidKeys(t *testing.T) {
 	p.now = func() time.Time { return now }
 	p.instance.CurrentTime = p.now
 	var log strings.Builder
-	(&Store{backend: &bucket{credentials: p}}).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
+	SetLogger(&Store{backend: &bucket{credentials: p}}, slog.New(slog.NewTextHandler(&log, nil)))
 	cache := credentials.New(p)
 	for _, step := range []struct {
 		at               time.Duration

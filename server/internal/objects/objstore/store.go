@@ -101,8 +101,8 @@ func Open(url string) (*Store, error) {
 	return s, nil
 }
 
-// SetLogger makes the store log the failures that no request returns. Call it before the first request.
-func (s *Store) SetLogger(log *slog.Logger) {
+// SetLogger makes s log the failures that no request returns. Call it before the first request.
+func SetLogger(s *Store, log *slog.Logger) {
 	if b, ok := s.backend.(*bucket); ok {
 		b.credentials.log = log
 	}
