@@ -62,6 +62,8 @@ type Deps struct {
 	Replaced func() bool
 	// Takeovers returns the promotions of standbys that the cluster has passed through. Optional.
 	Takeovers func() server.Takeovers
+	// CheckSuccessStatus returns what to do if a node could not serve a signed URL with success_status. Nil: all can.
+	CheckSuccessStatus func(context.Context) error
 	// Transactions are those of the cluster. Nil: there are none.
 	Transactions Transactions
 	Logger       *slog.Logger
@@ -135,6 +137,7 @@ type Server struct {
 	readOnly     func() bool
 	replaced     func() bool // optional
 	takeovers    func() server.Takeovers
+	checkStatus  func(context.Context) error // may be nil
 	broker       Broker
 	writer       write.Writer
 	replayer     *replay.Replayer
@@ -201,7 +204,7 @@ func newServer(d Deps) *Server {
 	}
 	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
 	return &Server{
-		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers,
+		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers, checkStatus: d.CheckSuccessStatus,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},

@@ -83,6 +83,11 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := s.authz.Require(who, op, authz.Topic(spec.Topic)); err != nil {
 		return err
 	}
+	if spec.SuccessStatus != nil && s.checkStatus != nil {
+		if err := s.checkStatus(r.Context()); err != nil {
+			return problem.InvalidField("success_status", "%v", err)
+		}
+	}
 	path, expires, err := s.authz.Sign(r, who, scope)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/requestlog"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -157,6 +158,9 @@ func (n *Node) serve() {
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
 		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly, Takeovers: replicas.Takeovers,
+		CheckSuccessStatus: func(ctx context.Context) error {
+			return metadata.RequireFormat(ctx, format.SuccessStatus, errors.New("nodes of an older release would reject the URL"))
+		},
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
 			MaxBatchRecords: n.cfg.MaxBatchRecords, MaxInFlightBytes: int64(n.cfg.MaxInFlightBytes),

@@ -89,3 +89,7 @@
 - reason: Only a node's own coordinator may load shards without a request, and package node configures it.
   changes:
     - "server/coordinator: Options.LoadEvery: new exported name"
+
+- reason: Package api cannot import server/internal, and must not sign a URL that an older node rejects.
+  changes:
+    - "api: Deps.CheckSuccessStatus: new exported name"
