@@ -39,7 +39,7 @@ func start(t *testing.T, n *servertest.Node, o coordinator.Options) *coordinator
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	n.Node().Groups().Close() // the node's own coordinator would load the same logs, and write to them
+	n.Node().Groups().Coordinator.Close() // the node's own coordinator would load the same logs, and write to them
 	c := coordinator.New(o)
 	t.Cleanup(c.Close)
 	if _, err := c.Find(t.Context(), "g"); err != nil {

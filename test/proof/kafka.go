@@ -81,13 +81,13 @@ func (j *kafkaBroker) PartitionStates(topic string) ([]server.PartitionInfo, err
 	return j.Broker.PartitionStates(topic)
 }
 
-// DescribeConfigs of a topic without a name or id shows only node configs, and so needs their permission.
+// DescribeConfigs of configs that belong to no topic shows only node configs, and so needs their permission.
 func (j *kafkaBroker) DescribeConfigs(t server.Topic) []server.ConfigEntry {
-	method := "Broker.DescribeConfigs"
-	if t.Name == "" && t.ID == (server.TopicID{}) {
-		method = "Broker.NodeConfigs"
+	if t.Name != "" || t.ID != (server.TopicID{}) || t.Configs == nil {
+		j.touch(context.Background(), "Broker.DescribeConfigs", t.Name)
+	} else {
+		j.touch(context.Background(), "Broker.NodeConfigs", "")
 	}
-	j.touch(context.Background(), method, t.Name)
 	return j.Broker.DescribeConfigs(t)
 }
 
