@@ -3,6 +3,8 @@ package kafka_test
 import (
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -190,5 +192,38 @@ func TestToolsFindTheBrokerVersion(t *testing.T) {
 	cluster, err := (&kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true, EndpointType: 1}).RequestWith(ctx, client)
 	if err != nil || cluster.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) == 0 {
 		t.Errorf("Alter is not an authorized operation: %+v, %v", cluster, err)
+	}
+}
+
+func TestNodeConfigsAreDescribedAsInEffect(t *testing.T) {
+	t.Parallel()
+	var log logBuffer
+	b := startWith(t, log.option)
+	adm := b.admin(t)
+	_, replicas, _ := b.Broker.Internals()
+	limit := strconv.Itoa(min(64<<20, replicas.MaxBatchBytes()))
+	for broker := range int32(2) {
+		for _, tt := range []struct{ name, declared, want string }{
+			{"unclean.leader.election.enable", "true", "false"}, {"message.max.bytes", "200000000", limit}, {"log.retention.ms", "5000", "5000"},
+		} {
+			if err := alterNode(t, adm, broker, tt.name, tt.declared); err != nil {
+				t.Fatal(err)
+			}
+			if c, _ := configOf(t, adm, broker, "", tt.name); c.MaybeValue() != tt.want {
+				t.Errorf("broker %d: %s is %s, want %s", broker, tt.name, c.MaybeValue(), tt.want)
+			}
+		}
+	}
+	if got := log.count("a node config asks for more"); got != 4 {
+		t.Errorf("%d warnings, want 4", got)
+	}
+}
+
+func TestOffsetRetentionOfANodeNamesItsAlternatives(t *testing.T) {
+	t.Parallel()
+	change := []kadm.AlterConfig{{Name: "offsets.retention.minutes", Value: new("43200")}}
+	done, err := start(t, kafka.Limits{}).admin(t).AlterBrokerConfigs(within(t, 10*time.Second), change)
+	if err != nil || !strings.Contains(done[0].ErrMessage, "--group-offset-retention, or set the group config offsets.retention.minutes") {
+		t.Errorf("got %+v, %v", done, err)
 	}
 }

@@ -81,6 +81,16 @@ func (j *kafkaBroker) PartitionStates(topic string) ([]server.PartitionInfo, err
 	return j.Broker.PartitionStates(topic)
 }
 
+// DescribeConfigs of configs that belong to no topic shows only node configs, and so needs their permission.
+func (j *kafkaBroker) DescribeConfigs(t server.Topic) []server.ConfigEntry {
+	if t.Name != "" || t.ID != (server.TopicID{}) || t.Configs == nil {
+		j.touch(context.Background(), "Broker.DescribeConfigs", t.Name)
+	} else {
+		j.touch(context.Background(), "Broker.NodeConfigs", "")
+	}
+	return j.Broker.DescribeConfigs(t)
+}
+
 func (j *kafkaBroker) NodeConfigs(id server.NodeID) map[string]string {
 	j.touch(context.Background(), "Broker.NodeConfigs", "")
 	return j.Broker.NodeConfigs(id)
