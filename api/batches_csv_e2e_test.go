@@ -172,3 +172,21 @@ func TestSearchReportsAMismatchOfTypes(t *testing.T) {
 	}
 	bad(t, n, "GET "+signURL(t, n, `{"topic":"t","where":"json.id == 2"}`), nil).wantWarnings() // it would describe a hidden record
 }
+
+func TestInferenceWarnsOfMixedColumnsAndKeepsKeys(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const query, want = "?infer_types=true&key_field=id", "import again with string_columns"
+	const body = "id;price\nTRUE;1.234\nfalse;12,50\n"
+	postCSV(t, n, query, body).want(http.StatusOK).wantWarnings(want)
+	if got := firstPage(t, n, "t"); len(got) != 2 || *got[0].Key != "TRUE" || *got[1].Key != "false" {
+		t.Errorf("%+v", got)
+	}
+	postCSV(t, n, query+"&string_columns=price", body).want(http.StatusOK).wantWarnings()
+	for _, rows := range []int{0, 20000} {
+		got := postCSV(t, n, query, body+strings.Repeat("a;1\n", rows), header{"Accept", ndjson}).want(http.StatusOK)
+		if !strings.Contains(got.Header.Get("Log-Warning")+got.Trailer.Get("Log-Warning"), want) {
+			t.Errorf("%d rows: the headers are %v, and the trailers %v", rows, got.Header, got.Trailer)
+		}
+	}
+}

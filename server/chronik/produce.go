@@ -200,7 +200,7 @@ type producer struct {
 func (p *producer) lines(ctx context.Context) error {
 	stop := make(chan struct{})
 	defer close(stop)
-	chunks, free := readChunks(p.cmd.asLines(p.streams.In), stop)
+	chunks, free := readChunks(p.parser.asLines(p.streams.In), stop)
 	for first := true; ctx.Err() == nil; first = false {
 		var taken []chunk
 		var invalid error

@@ -51,6 +51,7 @@ func (p *producer) writeIf(ctx context.Context, expected int64) (err error) {
 	if err != nil {
 		return err
 	}
+	p.parser.finish(int64(len(p.batch)))
 	if p.cmd.JSON() {
 		return writeJSON(p.streams.Out, last)
 	}
@@ -75,7 +76,7 @@ func (p *producer) conflict(expected, current int64) error {
 func (p *producer) collectLines(ctx context.Context) error {
 	stop := make(chan struct{})
 	defer close(stop)
-	chunks, _ := readChunks(p.cmd.asLines(p.streams.In), stop)
+	chunks, _ := readChunks(p.parser.asLines(p.streams.In), stop)
 	for size := 0; ; {
 		var c chunk
 		select {

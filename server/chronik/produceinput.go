@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -52,13 +53,14 @@ func (c ProduceCmd) checkInput() error {
 }
 
 // asLines returns the input with one record on each line.
-func (c ProduceCmd) asLines(in io.Reader) io.Reader {
-	switch c.Input {
+func (l *lineParser) asLines(in io.Reader) io.Reader {
+	switch c := &l.cmd; c.Input {
 	case inputJSON:
 		return newDocumentReader(in)
 	case inputCSV:
 		return csvjson.NewReader(in, csvjson.Options{
 			Delimiter: c.Delimiter, KeyColumn: c.KeyField, MaxRowBytes: maxLineBytes, InferTypes: c.InferTypes, StringColumns: c.StringColumns,
+			Warn: func(warning string) { l.csvWarning.Store(&warning) },
 		})
 	}
 	return in
@@ -74,6 +76,8 @@ type lineParser struct {
 	keyless   int64  // lines that lack the key that a flag asks for
 	began     bool   // a line was not blank
 	warnedCR  bool
+
+	csvWarning atomic.Pointer[string] // another goroutine reads the input
 }
 
 // position names line n as the user knows it.
@@ -174,10 +178,13 @@ func (l *lineParser) noteKeyless(line []byte) {
 	}
 }
 
-// finish reports a CSV without rows, and how many lines the warning about a missing key has stood for.
+// finish reports a CSV without rows or with mixed columns, and how many lines the warning about a missing key has stood for.
 func (l *lineParser) finish(written int64) {
 	if written == 0 && l.cmd.Input == inputCSV {
 		l.warnf("no record was written, because the CSV has only a header row; check that it has line breaks, and pass a file with < FILE")
+	}
+	if warning := l.csvWarning.Load(); warning != nil {
+		l.warnf("%s", *warning)
 	}
 	if l.keyless > 1 {
 		l.warnf("%d records have no key", l.keyless)

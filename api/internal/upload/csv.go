@@ -19,6 +19,7 @@ func (st *stream) csvOptions() (o server.CSVOptions, err error) {
 	o = server.CSVOptions{
 		Delimiter: st.Events.Delimiter, KeyColumn: st.Events.KeyField, Reserve: st.reserve,
 		MaxRowBytes: max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes),
+		Warn:        func(warning string) { st.csvWarning = warning },
 	}
 	query := st.R.URL.Query()
 	if query.Has(InferTypesParam) {

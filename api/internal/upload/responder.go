@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -158,11 +159,15 @@ func (r *responder) finish(bodyErr error) {
 			failed = r.sum.anyFailure()
 		}
 	}
-	if r.sum.failed == 0 && bodyErr == nil {
+	if r.sum.warning = r.st.csvWarning; r.sum.warning == "" && r.sum.failed == 0 && bodyErr == nil {
 		r.sum.warning = r.st.warning(r.sum.written)
 	}
 	if r.sum.warning != "" && !r.st.Minimal { // a response of lines has no other place for it
-		r.W.Header().Set(response.WarningHeader, r.sum.warning)
+		name := response.WarningHeader
+		if r.Started {
+			name = http.TrailerPrefix + name
+		}
+		r.W.Header()[name] = []string{r.sum.warning}
 	}
 	switch {
 	case failed != nil:

@@ -96,7 +96,9 @@ type stream struct {
 	batcher *write.Batcher
 	scan    *recordjson.Scanner
 	events  *eventReader // nil without Events
-	lineKey string       // for Request.Check
+
+	csvWarning string // set at the end of the body
+	lineKey    string // for Request.Check
 
 	buf        []byte // unread input is buf[start:end]
 	start, end int

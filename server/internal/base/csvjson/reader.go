@@ -42,6 +42,8 @@ type Options struct {
 	// InferTypes keeps numbers and booleans, and makes empty cells null, except in the StringColumns, which the header must have.
 	InferTypes    bool
 	StringColumns []string
+	// Warn is called at the end of the input if inference has left numbers and strings in one column. It may be nil.
+	Warn func(warning string)
 	// Reserve is asked before a long row takes more memory, and its error ends the input. It may be nil.
 	Reserve func(bytes int) error
 }
@@ -99,6 +101,9 @@ func (r *Reader) convertRow() error {
 	row, line, err := r.rows.next()
 	if errors.Is(err, io.EOF) && r.table.names == nil {
 		return errorf(1, "the CSV is empty: expected a header row with the names of the columns")
+	}
+	if errors.Is(err, io.EOF) {
+		r.table.warnOfMixedColumns()
 	}
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ type table struct {
 	padded    bool      // each delimiter of the header has a space after it, as in typed files
 	options   Options
 	names     []string // without the unnamed columns at the end
-	typed     []bool   // by column: its types are inferred
+	types     []columnTypes
 
 	row    bytes.Buffer // the input of parser
 	parser *csv.Reader
@@ -106,12 +106,12 @@ func (t *table) readHeader(row []byte) (err error) {
 	if key := t.options.KeyColumn; key != "" && !seen[key] {
 		return fmt.Errorf("the key field %.64q is not a column: the header has %.300s", key, fmt.Sprintf("%q", t.names))
 	}
-	t.typed = slices.Repeat([]bool{t.options.InferTypes}, len(t.names))
+	t.types = slices.Repeat([]columnTypes{{infer: t.options.InferTypes}}, len(t.names))
 	for _, name := range t.options.StringColumns {
 		if name = strings.TrimSpace(name); !seen[name] {
 			return fmt.Errorf("the string column %.64q is not a column: the header has %.300s", name, fmt.Sprintf("%q", t.names))
 		}
-		t.typed[slices.Index(t.names, name)] = false
+		t.types[slices.Index(t.names, name)].infer = false
 	}
 	return nil
 }
@@ -144,17 +144,23 @@ func (t *table) appendObject(dst []byte, cells []string) []byte {
 	for i, cell := range cells {
 		if t.isField(i) {
 			dst = jsonscan.AppendEscaped(append(dst, before, '"'), []byte(t.names[i]))
-			dst, before = appendCell(append(dst, `":`...), cell, t.typed[i]), ','
+			dst, before = t.appendCell(append(dst, `":`...), i, cell), ','
 		}
 	}
 	return append(dst, "}\n"...)
 }
 
-func appendCell(dst []byte, cell string, typed bool) []byte {
-	if typed {
-		if value := inferred(cell); value != "" {
+func (t *table) appendCell(dst []byte, column int, cell string) []byte {
+	if c := &t.types[column]; c.infer {
+		value := inferred(cell)
+		if key := t.options.KeyColumn; key != "" && key == t.names[column] && cell != "" && value != cell {
+			value = "" // the key is read from the JSON, so TRUE must not become true
+		}
+		if value != "" {
+			c.hasNumber = c.hasNumber || value[0] <= '9'
 			return append(dst, value...)
 		}
+		c.hasString = c.hasString || hasText(cell)
 	}
 	return append(jsonscan.AppendEscaped(append(dst, '"'), []byte(cell)), '"')
 }

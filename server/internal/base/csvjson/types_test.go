@@ -1,6 +1,26 @@
 package csvjson
 
-import "testing"
+import (
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestMixedColumnsAreReported(t *testing.T) {
+	for in, want := range map[string]string{
+		"id;price;zip\n1;1.234;007\n2;12,50;12\n": `the column "price";`,
+		"a,b,zip\n-1,x,1\nx,2,1\n":                `the columns "a", "b";`,
+		"a,b,zip\n1,true,1\n,x,1\n ,x,1\n":        "",
+	} {
+		var got string
+		_, err := io.ReadAll(NewReader(strings.NewReader(in), Options{
+			MaxRowBytes: 100, InferTypes: true, StringColumns: []string{"zip"}, Warn: func(warning string) { got += warning },
+		}))
+		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%q: %v, and the warning is %q, want %q", in, err, got, want)
+		}
+	}
+}
 
 func TestInferenceDamagesNoValue(t *testing.T) {
 	for cell, want := range map[string]string{
