@@ -1,6 +1,8 @@
 package api_test
 
 import (
+	"errors"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -32,7 +34,39 @@ func TestExportHasOnlyRecords(t *testing.T) {
 	if !strings.HasPrefix(string(got.body), "topic,partition,") || strings.Count(string(got.body), "\n") != 1 || got.Header.Get("Log-Cursor") == "" {
 		t.Errorf("an empty range is %q with %v", got.body, got.Header)
 	}
+	got = call(t, n, "GET /v1/topics/t/records?format=csv&columns=n,prise", nil).want(http.StatusOK)
+	if !strings.Contains(got.Header.Get("Log-Warning"), `the column "prise"`) {
+		t.Errorf("the headers for an unknown column are %v", got.Header)
+	}
 	for _, query := range []string{"format=csv&follow", "format=records&follow", "columns=key", "format=records&bom", "format=csv&columns=a,a"} {
 		bad(t, n, "GET /v1/topics/t/records?"+query, nil).problem(http.StatusBadRequest, "invalid_parameter")
+	}
+}
+
+// The cursor of a wide read moves past deleted records and only reports them, but an export must fail.
+func TestExportFromAWideCursorFailsAfterATrim(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked())
+	create(t, n, `{"name":"t","partitions":257}`)
+	writeLate(t, n)
+	next := func() string {
+		return "/v1/topics/t/records?cursor=" + find(t, n, "/v1/topics/t/records", "limit=5").Cursor + "&format="
+	}
+	short := next()
+	trim(t, n, 1, 1)
+	for _, format := range []string{"csv", "records"} {
+		call(t, n, "GET "+short+format, nil).problem(http.StatusGone, "offset_trimmed")
+		bad(t, n, "GET "+short+format+"&clamp=true", nil).want(http.StatusOK)
+	}
+
+	writeLines(t, n, 100, func(int) string { return `"partition":0,"value":"` + strings.Repeat("x", 10000) + `"` })
+	long := next()
+	trim(t, n, 1, 20)
+	resp, err := http.Get(n.URL + long + "csv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if _, err := io.Copy(io.Discard, resp.Body); resp.StatusCode != http.StatusOK || !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("a long export has the status %d and ends with %v", resp.StatusCode, err)
 	}
 }

@@ -187,3 +187,36 @@ func TestWaitIsForARecord(t *testing.T) {
 		cancel()
 	}
 }
+
+// trimmingRecorder deletes the start of a log when the response begins.
+type trimmingRecorder struct {
+	*httptest.ResponseRecorder
+	log    *memLog
+	before int64
+}
+
+func (w trimmingRecorder) Write(p []byte) (int, error) {
+	w.log.mu.Lock()
+	w.log.start = w.before
+	w.log.mu.Unlock()
+	return w.ResponseRecorder.Write(p)
+}
+
+func TestExportAbortsIfRecordsAreDeletedAheadOfIt(t *testing.T) {
+	const count = 4000
+	for query, wantAbort := range map[string]bool{"csv": true, "records": true, "csv&clamp=true": false} {
+		broker := newLogBroker(t)
+		broker.add("t", 1)
+		broker.fill("t", count, 1000, 16<<10)
+		w := trimmingRecorder{httptest.NewRecorder(), broker.logs["t"][0], count - 100}
+		var ended any
+		func() {
+			defer func() { ended = recover() }()
+			testHandler(t, broker, nil).ServeHTTP(w, get("/v1/topics/t/records?format="+query))
+		}()
+		lines := strings.Count(w.Body.String(), "\n")
+		if w.Code != http.StatusOK || lines < 100 || lines >= count || (ended == http.ErrAbortHandler) != wantAbort {
+			t.Errorf("%s: status %d and %d lines, ended by %v", query, w.Code, lines, ended)
+		}
+	}
+}

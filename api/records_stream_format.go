@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/read"
@@ -156,8 +157,15 @@ func (st *stream) endValues() {
 			st.setHeaderOrTrailer(logSearchFailed, itoa(failed))
 		}
 	}
+	warnings := st.p.columns.Warnings()
 	if mismatch := st.mismatch(); mismatch != "" {
-		st.setHeaderOrTrailer(response.WarningHeader, schemaErrorText(errors.New(mismatch)))
+		warnings = append(warnings, mismatch)
+	}
+	for i, warning := range warnings {
+		warnings[i] = schemaErrorText(errors.New(warning))
+	}
+	if warnings != nil {
+		st.setHeaderOrTrailer(response.WarningHeader, strings.Join(warnings, ". "))
 	}
 	h := st.W.Header()
 	if st.scope == read.OnePartition {

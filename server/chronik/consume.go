@@ -138,6 +138,11 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	if flushed := sink.out.Flush(); flushed != nil {
 		return flushed // even at the limit: records were counted that are not in the output
 	}
+	for _, warning := range format.columns.Warnings() {
+		if !c.Quiet {
+			fmt.Fprintf(streams.Err, "warning: %s\n", warning)
+		}
+	}
 	if sink.done() || (c.Follow && errors.Is(err, context.Canceled)) {
 		return nil
 	}
@@ -154,6 +159,8 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 func (c ConsumeCmd) format() (format, error) {
 	f := format{json: c.JSON(), decoded: c.Decode, topics: len(c.Topics) > 1, keySeparator: c.KeySeparator}
 	switch {
+	case c.Output == "csv" && (c.KeySeparator != "" || c.Exact || c.Delimiter != `\n`):
+		return f, usagef("--key-separator, --exact and --delimiter cannot be used with --output csv: choose the fields with --columns")
 	case c.Output == "csv":
 		var err error
 		if f.columns, err = csvjson.ParseColumns(c.Columns, f.topics, c.Decode); err != nil {

@@ -94,6 +94,26 @@ func TestConsumeAsCSV(t *testing.T) {
 			t.Errorf("%s: %q", flags, got)
 		}
 	}
+	if got := chronik(t, "", "consume", "t", "-o", "csv", "--columns", "id,prise"); got.code != exitOK ||
+		!strings.Contains(got.err, `warning: no record has a JSON field for the column "prise"`) {
+		t.Errorf("%+v", got)
+	}
+	for _, flag := range []string{"-K:", "--exact", "--delimiter=;"} {
+		refused(t, "cannot be used with --output csv", "consume", "t", "-o", "csv", flag)
+	}
 	refused(t, "requires --output csv", "consume", "t", "--columns", "key")
 	refused(t, "--output must be one of", "topic", "list", "-o", "csv")
+}
+
+func TestProduceWarnsOfMixedColumns(t *testing.T) {
+	withNode(t)
+	for _, flags := range []string{"--key-field id", "--key k --expect-key-offset=-1"} {
+		got := chronik(t, "id;price\nTRUE;1.234\nb;12,50\n", strings.Fields("produce t --input csv --infer-types "+flags)...)
+		if got.code != exitOK || !strings.Contains(got.err, `warning: both numbers and strings were stored in the column "price"`) {
+			t.Errorf("%s: %+v", flags, got)
+		}
+	}
+	if got := must(t, "", "consume", "t", "-K", " "); !strings.Contains(got, `TRUE {"id":"TRUE"`) {
+		t.Errorf("the records are %q", got)
+	}
 }

@@ -203,7 +203,8 @@ func (s *site) importCSV() {
 	s.awaitRows("0/2", "0/2", 1)
 	s.awaitText(`the string "2" does not equal the number 2`)
 	got := s.call("GET", value[string](s.tab, `document.querySelector("[data-export-csv]").getAttribute("href")`), "")
-	if !strings.HasPrefix(got, "\ufeffpartition,offset,timestamp,key,value,json.note\n0,2,") || !strings.HasSuffix(got, ",'=c\n") {
+	if !strings.HasPrefix(got, "\ufeffpartition,offset,timestamp,key,value,json.note,key_encoding,encoding,schema_error\n0,2,") ||
+		!strings.Contains(got, ",'=c,") {
 		s.t.Errorf("the export is %q", got)
 	}
 }

@@ -25,11 +25,10 @@ function consumeFlags(/** @type {string} */ partition, /** @type {UI.Query} */ {
   ];
 }
 
-// csvColumns adds the fields that the table shows, except those inside another, which the API rejects.
+// csvColumns adds the fields that the table shows to the record's own, which mark binary and undecoded data.
 function csvColumns(/** @type {UI.Query} */ query) {
-  const paths = [...new Set(columnsOf(query))];
-  const outer = paths.filter((path) => !paths.some((other) => path.startsWith(other + '.')));
-  return outer.length ? ['partition,offset,timestamp,key,value', ...outer.map((path) => 'json.' + path)].join(',')
+  const paths = [...new Set(columnsOf(query))].map((path) => 'json.' + path);
+  return paths.length ? `partition,offset,timestamp,key,value,${paths.join(',')},key_encoding,encoding,schema_error`
     : undefined;
 }
 
