@@ -31,15 +31,18 @@ type mismatchError struct {
 }
 
 func (m *mismatchError) Error() string {
-	subject := "where"
+	subject, stored := "where", m.left
 	if call := m.where.part(m.call); call != nil && call.Kind() == ast.CallKind {
 		args := call.AsCall().Args()
 		if subject = written(args[0]); args[0].Kind() == ast.LiteralKind {
-			subject = written(args[1])
+			subject, stored = written(args[1]), m.right
 		}
 	}
-	return clip(fmt.Sprintf("%s: %s does not equal %s", subject, describe(m.left), describe(m.right))) +
-		"; add or remove the quotes in the expression, or import CSV with inferred types"
+	advice := "; remove the quotes in the expression"
+	if isString(stored) {
+		advice = "; add quotes in the expression, or import CSV with inferred types"
+	}
+	return clip(fmt.Sprintf("%s: %s does not equal %s", subject, describe(m.left), describe(m.right))) + advice
 }
 
 func describe(v ref.Val) string {
@@ -196,6 +199,15 @@ func (f *Filter) lenientStep(i interpreter.InterpretableV2) (interpreter.Interpr
 type bareSpelling struct {
 	needle
 	escapes interface{ in(b []byte) bool }
+	zeros   bool // any number of them may follow, as in 2.50
+}
+
+func newBareSpelling(literal string, escapes interface{ in(b []byte) bool }) *bareSpelling {
+	zeros := strings.Contains(literal, ".") && !strings.ContainsAny(literal, "eE")
+	if zeros {
+		literal = strings.TrimRight(literal, "0")
+	}
+	return &bareSpelling{newNeedle(strings.ToLower(literal)), escapes, zeros}
 }
 
 func (s *bareSpelling) in(b []byte) bool {
@@ -205,6 +217,9 @@ func (s *bareSpelling) in(b []byte) bool {
 			return s.escapes.in(b)
 		}
 		end := i + len(s.text)
+		for s.zeros && end < len(rest) && rest[end] == '0' {
+			end++
+		}
 		if i > 0 && strings.IndexByte(":[, \t\r\n", rest[i-1]) >= 0 && end < len(rest) && strings.IndexByte(",]} \t\r\n", rest[end]) >= 0 {
 			return true
 		}

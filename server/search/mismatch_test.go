@@ -30,6 +30,8 @@ func TestMismatchIsReportedIfItDecides(t *testing.T) {
 		{`!(json.id in [1, 2])`, true, id},
 		{`2 == json.id`, false, `json.id: the number 2 does not equal the string "2"`},
 		{`json.n == "2"`, false, n},
+		{`"2" == json.n`, false, `the number 2; remove the quotes in the expression`},
+		{`json.id in [2]`, false, `the number 2; add quotes in the expression, or import CSV`},
 		{`json.n in ["2", "x"]`, false, n},
 		{`json.price == 9.5`, false, `the string "9.50"`},
 		{`json.paid == true`, false, `the string "TRUE" does not equal the boolean true`},
@@ -68,6 +70,7 @@ func TestMismatchIsReportedIfItDecides(t *testing.T) {
 func TestShortcutsDoNotHideAMismatch(t *testing.T) {
 	for where, value := range map[string]string{
 		`json.id == 42`: `{"id":"42"}`, `json.id == "42"`: `{"id": 42}`, `json.id == true`: `{"id":"True"}`, `json.id == "True"`: `{"id":true}`,
+		`json.id == "2.5"`: `{"id":2.50}`, `json.id == "2.50"`: `{"id":2.5}`,
 	} {
 		f, r := filterOf(t, where), &record.Record{Value: []byte(value)}
 		f.succeeded, f.evaluated = true, prefilterAfter

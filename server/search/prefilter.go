@@ -285,7 +285,7 @@ func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool
 			c.altSpelling = new(escapesOf(runes))
 		}
 		if how == anchorBoth && runes != "" && spelled([]byte(literal)) != nil {
-			c.altSpelling = &bareSpelling{newNeedle(strings.ToLower(literal)), c.altSpelling}
+			c.altSpelling = newBareSpelling(literal, c.altSpelling)
 		}
 		literal = text
 	case inAll:
