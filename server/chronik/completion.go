@@ -122,7 +122,9 @@ func completionNodes(n *kong.Node, path []string) []completionNode {
 			continue
 		}
 		node.commands = append(node.commands, child)
-		below = append(below, completionNodes(child, append(slices.Clone(path), child.Name))...)
+		for _, name := range append([]string{child.Name}, child.Aliases...) {
+			below = append(below, completionNodes(child, append(slices.Clone(path), name))...)
+		}
 	}
 	for _, group := range n.AllFlags(true) {
 		node.flags = append(node.flags, group...)

@@ -75,6 +75,7 @@ func TestTabCompletesInEveryShell(t *testing.T) {
 				{"sched", "<schedule>"},
 				{"topic cre", "<topic><create>"},
 				{"topic create t --parti", "<topic><create><t><--partitions>"},
+				{"topic ls --out", "<topic><ls><--output>"},
 				{"topic create alte", "<topic><create><alte>"},
 				{"--server n1 topic del", "<--server><n1><topic><delete>"},
 				{"produce t --acks le", "<produce><t><--acks><leader>"},

@@ -296,8 +296,16 @@ func (t *translation) record(typed, use, note string) {
 	case "":
 		t.changes = add(t.changes, "Omit "+typed+".")
 	default:
-		t.changes = add(t.changes, "Instead of "+typed+", use "+use+".")
+		t.changes = add(t.changes, "Instead of "+quoteCommand(typed)+", use "+quoteCommand(use)+".")
 	}
+}
+
+// quoteCommand sets a command apart from the sentence around it. A flag or a description needs no quotation marks.
+func quoteCommand(s string) string {
+	if strings.HasPrefix(s, "-") || strings.HasPrefix(s, "the ") {
+		return s
+	}
+	return `"` + s + `"`
 }
 
 // suggestion returns the translated command line for a shell, if it is valid and safe to print.

@@ -27,7 +27,7 @@ func mistakes() [][2]string {
 		{"queue resume q", "Use: chronik queue alter q --resume"},
 		{"cron list", "Use: chronik schedule list"},
 		{"secret create s", "Use: chronik secret new s"},
-		{"token revoke abc", "Instead of token revoke, use token delete."},
+		{"token revoke abc", `Instead of "token revoke", use "token delete".`},
 
 		// The verb before the resource, plurals, and files without a flag
 		{"create topic x --partitions 3", "Use: chronik topic create x --partitions 3"},
@@ -38,11 +38,11 @@ func mistakes() [][2]string {
 		{"add user bob", "Use: chronik user create bob"},
 		{"run schedule s", "Use: chronik schedule run s"},
 		{"pause queue q", "Use: chronik queue alter q --pause"},
-		{"delete topic x", "Instead of delete topic, use topic delete."},
+		{"delete topic x", `Instead of "delete topic", use "topic delete".`},
 		{"empty topic x", `The resource comes first, as in "chronik topic create".`},
 		{"users list", "Use: chronik user list"},
 		{"queues pause q", "Use: chronik queue alter q --pause"},
-		{"mirrors", "Instead of mirrors, use mirror."},
+		{"mirrors", `Instead of "mirrors", use "mirror".`},
 		{"apply shop.yaml --dry-run", "Use: chronik apply --dry-run --file shop.yaml"},
 		{"apply -f a.yaml b.yaml c.yaml", "Use: chronik apply -f a.yaml --file b.yaml --file c.yaml"},
 
@@ -87,7 +87,7 @@ func mistakes() [][2]string {
 		{"topics --create --topic t --partitions 3", "Use: chronik topic create t --partitions 3"},
 		{"topic --describe --topic t", "Use: chronik topic describe t"},
 		{"topic --alter --topic t --partitions 6", "Use: chronik topic alter t --partitions 6"},
-		{"topic --delete --topic t", "Instead of topic --delete, use topic delete."},
+		{"topic --delete --topic t", `Instead of "topic --delete", use "topic delete".`},
 		{"topic create t 3", "topic create takes one topic. Set the number of partitions with --partitions."},
 		{"topic alter t retention.ms=1h", "Use: chronik topic alter t --config retention.ms=1h"},
 		{"configs --alter --entity-type topics --entity-name t --add-config cleanup.policy=[compact,delete],retention.ms=5",
@@ -134,14 +134,14 @@ func mistakes() [][2]string {
 
 		// Credentials are not repeated.
 		{"topics ls -X sasl.password=hunter2", useLogin},
-		{"topics ls --user bob:hunter2", "Instead of topics, use topic."},
+		{"topics ls --user bob:hunter2", `Instead of "topics", use "topic".`},
 		{"topic list -b http://bob:hunter2@n1:9092", httpPort},
 		{"user create bob hunter2", usePassword},
 		{"user alter bob --new-password hunter2", usePassword},
 		{"user alter bob --new-password=hunter2", "chronik: --new-password takes no value"},
 		{"login --user bob hunter2", usePrompt},
-		{"topics alter t -c ssl.key.password=hunter2", "Instead of topics, use topic."},
-		{"token revoke chronik_id_hunter2", "Instead of token revoke, use token delete."},
+		{"topics alter t -c ssl.key.password=hunter2", `Instead of "topics", use "topic".`},
+		{"token revoke chronik_id_hunter2", `Instead of "token revoke", use "token delete".`},
 		{"config --alter --entity-name bob --add-config SCRAM-SHA-256=[password=hunter2]", useQuota},
 
 		// Without an equivalent there is no guess.
