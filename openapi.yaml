@@ -914,7 +914,7 @@ paths:
           in: query
           description: >-
             For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an
-            exponent stays a string, and so does a number of 2^53 or more.
+            exponent stays a string, and so does a number of 2^53 or more. A column with both numbers and strings gets a warning.
           schema: {type: boolean}
         - name: string_columns
           in: query
@@ -5809,7 +5809,8 @@ components:
 
         - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
 
-        - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The
+        - `csv`: a header, and one row per record. A binary key or value is `base64:` followed by base64.
+          Text that a spreadsheet would run as a formula gets an apostrophe. The
         connection is aborted as for `value`.
       schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages, records, csv]}
     Columns:
@@ -5818,6 +5819,7 @@ components:
       description: >-
         With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`,
         `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+        `Log-Warning` names a column that no record has, and one that hides a field of the value.
       schema: {type: string}
     Bom:
       name: bom
@@ -6064,7 +6066,7 @@ components:
       schema: {type: string}
     Log-Warning:
       description: >-
-        A warning for which the body has no place: that an upload has stored nothing, or the `type_mismatch` of a search.
+        A warning for which the body has no place: about an upload, the `columns` of CSV, or the `type_mismatch` of a search.
         A long response sends it as a trailer.
       schema: {type: string}
     Log-Search-Failed:

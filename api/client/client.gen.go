@@ -5461,7 +5461,9 @@ type ReadTopicsParams struct {
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
 	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
-	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. A binary key or value is `base64:` followed by base64.
+	//   Text that a spreadsheet would run as a formula gets an apostrophe. The
+	// connection is aborted as for `value`.
 	Format *ReadTopicsParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -5478,7 +5480,7 @@ type ReadTopicsParams struct {
 	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
-	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`. `Log-Warning` names a column that no record has, and one that hides a field of the value.
 	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
 
 	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
@@ -5574,7 +5576,7 @@ type ProduceBatchParams struct {
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
-	// InferTypes For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an exponent stays a string, and so does a number of 2^53 or more.
+	// InferTypes For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an exponent stays a string, and so does a number of 2^53 or more. A column with both numbers and strings gets a warning.
 	InferTypes *bool `form:"infer_types,omitempty" json:"infer_types,omitempty"`
 
 	// StringColumns With `infer_types`, the comma-separated names of the columns whose cells all stay strings.
@@ -5654,7 +5656,7 @@ type ListKeysParams struct {
 	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for the formats `value`, `records`, `csv` and `recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
-	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`. `Log-Warning` names a column that no record has, and one that hides a field of the value.
 	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
 
 	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
@@ -5958,7 +5960,9 @@ type ReadPartitionParams struct {
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
 	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
-	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. A binary key or value is `base64:` followed by base64.
+	//   Text that a spreadsheet would run as a formula gets an apostrophe. The
+	// connection is aborted as for `value`.
 	Format *ReadPartitionParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -5981,7 +5985,7 @@ type ReadPartitionParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`. `Log-Warning` names a column that no record has, and one that hides a field of the value.
 	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
 
 	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.
@@ -6258,7 +6262,9 @@ type ReadTopicParams struct {
 	// - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
 	// - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node shuts down.
 	// - `records`: like `ndjson`, without any other line. The connection is aborted as for `value`.
-	// - `csv`: a header, and one row per record. Text that a spreadsheet would run as a formula gets an apostrophe. The connection is aborted as for `value`.
+	// - `csv`: a header, and one row per record. A binary key or value is `base64:` followed by base64.
+	//   Text that a spreadsheet would run as a formula gets an apostrophe. The
+	// connection is aborted as for `value`.
 	Format *ReadTopicParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept` would select a JSON page, the response is NDJSON. Event streams always follow.
@@ -6281,7 +6287,7 @@ type ReadTopicParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`.
+	// Columns With `format=csv`, up to 256 comma-separated columns. Each is `topic`, `partition`, `offset`, `timestamp`, `key`, `value`, `headers`, `key_encoding`, `encoding`, `schema_error`, or a field of the JSON value, such as `customer.id` or `json.key`. `Log-Warning` names a column that no record has, and one that hides a field of the value.
 	Columns *Columns `form:"columns,omitempty" json:"columns,omitempty"`
 
 	// Bom With `format=csv`, begin with a byte order mark, by which Excel recognizes UTF-8.

@@ -80,8 +80,10 @@
     - "server: ParseCSVColumns: new exported name"
     - "server/internal/base/csvjson: Columns.AppendHeader: new exported name"
     - "server/internal/base/csvjson: Columns.AppendRow: new exported name"
+    - "server/internal/base/csvjson: Columns.Warnings: new exported name"
     - "server/internal/base/csvjson: Options.InferTypes: new exported name"
     - "server/internal/base/csvjson: Options.StringColumns: new exported name"
+    - "server/internal/base/csvjson: Options.Warn: new exported name"
 
 - reason: Only a filter sees the operands of its comparisons, and reads and queues report their mismatch.
   changes:
@@ -94,3 +96,7 @@
 - reason: Package api cannot import server/internal, and must not sign a URL that an older node rejects.
   changes:
     - "api: Deps.CheckSuccessStatus: new exported name"
+
+- reason: A flag is a field of the configuration.
+  changes:
+    - "server/config: Topics.GroupOffsetRetention: new exported name"
