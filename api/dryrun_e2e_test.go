@@ -33,7 +33,7 @@ func dryRuns() []dryRun {
 		schedule  = `"cron":"0 1 1 1 *","topic":"NAME","record":{"value":"v"}`
 	)
 	return []dryRun{
-		{"rename", newQueue, `"topics":["NAME"]`, []string{`will deliver 5 existing records of topic NAME, although queue "NAME" has finished 2 of them`}},
+		{"rename", newQueue, `"topics":["NAME"]`, []string{`will deliver 5 existing records of topic NAME, although queue "NAME" has finished or skipped 2 of them`}},
 		{"filtered", newQueue, `"topics":["NAME"],"where":"key == 'k0'"`, []string{"will deliver up to 5 existing records"}},
 		{"from-latest", newQueue, `"topics":["NAME"],"from":"latest"`, nil},
 		{"from-recent", newQueue, `"topics":["NAME"],"from":"-1h"`, nil},
@@ -210,6 +210,9 @@ func TestOnlyAQueueThatHasRunTheJobsIsSuggested(t *testing.T) {
 	q.send("PUT", `{"topics":["jobs"],"where":"value == 'eu'"}`).want(http.StatusCreated)
 	q.ack("ok", `{"accept":[%q]}`, q.receive("eu#1", `{"limit":3,"wait_ms":20000}`).Records[0].Receipt)
 	q.send("PATCH", `{"paused":true}`).want(http.StatusOK)
+	q.name = "fresh"
+	q.send("PUT", `{"topics":["jobs"],"max_age_ms":3600000}`).want(http.StatusCreated)
+	q.send("POST /purge", "").want(http.StatusOK)
 	q.name = "us"
 	const settings = `{"topics":["jobs"],"where":"value == 'us'","validate_only":true%s}`
 	q.send("PUT", settings, "").wantWarnings("up to 3 existing records of topic jobs; to start after them")
@@ -233,6 +236,50 @@ func TestCopyDeliversJobsThatOnlyTheDeadLettersHave(t *testing.T) {
 	next.send("PUT", `{"topics":["jobs"],"state_from":"old","validate_only":true}`).wantWarnings(lost)
 	next.send("PUT", `{"topics":["jobs"],"state_from":"old","dead_letter_topic":"old.dead"}`).wantWarnings()
 	next.receive("a#1 b#1", `{"limit":2,"wait_ms":20000}`)
+}
+
+func TestRedriveIgnoresALetterFromAnEarlierTopicOfTheName(t *testing.T) {
+	t.Parallel()
+	n, clock := startWithSteppedClock(t)
+	q := queueClient{t: t, n: n}
+	for _, q.name = range []string{"first", "second"} {
+		produce(t, n, "jobs", q.name)
+		q.send("PUT", `{"topics":["jobs"]}`).want(http.StatusCreated)
+		q.rejectJobs(1, "bad")
+		q.awaitCounts(queueCounts{Dead: 1})
+		if q.name == "first" {
+			q.send("DELETE", "").want(http.StatusNoContent)
+			call(t, n, "DELETE /v1/topics/jobs", nil).want(http.StatusNoContent)
+			clock.advance(time.Second)
+		}
+	}
+	call(t, n, "DELETE /v1/topics/jobs/partitions/0/records?before=1", nil).want(http.StatusNoContent)
+	q.send("PATCH", `{"dead_letter_topic":"first.dead"}`).want(http.StatusOK)
+	q.send("POST /redrive", "").wantFields("1", "redriven")
+	q.receive("", `{}`)
+	q.awaitCounts(queueCounts{Expired: 1})
+}
+
+func TestDeadLettersThatHTTPTurnsOnHaveTheirRecords(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	produce(t, n, "jobs", "payload")
+	_, _, err := n.Node().Queues().Configure(t.Context(), "share", func(*queue.Settings) (queue.Settings, error) {
+		s := queue.Defaults("share")
+		s.Topics, s.KafkaConfigs = []string{"jobs"}, map[string]string{"errors.deadletterqueue.topic.name": s.DeadLetterTopic}
+		return s, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := queueClient{t: t, n: n, name: "share"}
+	q.send("PATCH", `{"dead_letter_topic":null}`).want(http.StatusOK)
+	q.send("PATCH", `{"dead_letter_topic":"mine"}`).want(http.StatusOK)
+	q.rejectJobs(1, "bad")
+	q.awaitCounts(queueCounts{Dead: 1})
+	if got := values(firstPage(t, n, "mine")); !slices.Equal(got, []string{"payload"}) {
+		t.Errorf("the letters are %q", got)
+	}
 }
 
 func TestStateFromKeepsTheStartOfAnUnusedQueue(t *testing.T) {

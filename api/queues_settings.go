@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -204,6 +205,11 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	merge(&s.MaxLocked, c.MaxLocked, c.resets("max_locked"), defaults.MaxLocked)
 	merge(&s.Backoff, durationsOf(c.BackoffMs), c.resets("backoff_ms"), defaults.Backoff)
 	merge(&s.DeadLetterTopic, c.DeadLetterTopic, c.resets("dead_letter_topic"), defaults.DeadLetterTopic)
+	if current != nil && (s.DeadLetterTopic == "") != (current.DeadLetterTopic == "") {
+		// Dead letters that are turned on over HTTP must have their records, whatever a Kafka client has chosen before.
+		s.KafkaConfigs = maps.Clone(s.KafkaConfigs)
+		maps.DeleteFunc(s.KafkaConfigs, func(name, _ string) bool { return strings.HasPrefix(name, "errors.deadletterqueue.") })
+	}
 	merge(&s.OrderByKey, byKey, c.resets("ordering"), defaults.OrderByKey)
 	// An operator, a 410 response or a restore pauses a queue, and the next deployment's PUT must not undo that.
 	merge(&s.Paused, c.Paused, !c.replace && c.nulls["paused"], defaults.Paused)

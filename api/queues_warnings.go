@@ -61,9 +61,8 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 		records = "up to " + records
 	}
 	text := fmt.Sprintf("queue %s will deliver %s of topic %s", problem.Quote(c.name), records, topic)
-	// The state of a queue with another filter would skip jobs that have never run.
 	replaceable := func(q *queue.Queue) bool {
-		return q.Name != c.name && (q.Settings.Where == "" || q.Settings.Where == c.after.Where)
+		return q.Name != c.name && !skipsMore(&q.Settings, c.after)
 	}
 	var most int64
 	var furthest string
@@ -75,7 +74,12 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 	if most == 0 {
 		return []string{text + "; to start after them, set from to latest"}
 	}
-	return []string{fmt.Sprintf("%s, although queue %s has finished %d of them; if it replaces that queue, set state_from to %[2]s", text, furthest, most)}
+	return []string{fmt.Sprintf("%s, although queue %s has finished or skipped %d of them; if it replaces that queue, set state_from to %[2]s", text, furthest, most)}
+}
+
+// skipsMore reports whether a queue may have skipped jobs that a queue with the other settings would deliver.
+func skipsMore(s, other *queue.Settings) bool {
+	return s.Where != "" && s.Where != other.Where || s.MaxAge > 0 && (other.MaxAge == 0 || other.MaxAge > s.MaxAge)
 }
 
 // finishedAmong counts the newer records that a queue has finished. It omits those before the queue's start.
@@ -91,8 +95,8 @@ func (b *backlog) finishedAmong(t server.Topic, ages *recordAges) (n int64) {
 // copyWarning says which jobs can run in both the source of a state and its copy, and which will run in neither.
 func (s *Server) copyWarning(ctx context.Context, who *auth.Identity, c queueChange, topic string) (warnings []string) {
 	name, source, before := problem.Quote(c.name), problem.Quote(c.source.Name), &c.source.Settings
-	if before.Where != "" && before.Where != c.after.Where {
-		warnings = append(warnings, fmt.Sprintf("queue %s has another where, and queue %s will not deliver the records of topic %s that it has skipped",
+	if skipsMore(before, c.after) {
+		warnings = append(warnings, fmt.Sprintf("queue %s has another where or max_age_ms, and queue %s will not deliver the records of topic %s that it has skipped",
 			source, name, topic))
 	}
 	for _, b := range s.measureQueues(ctx, who, topic, func(q *queue.Queue) bool { return q.ID == c.source.ID }) {

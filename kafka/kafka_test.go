@@ -47,7 +47,6 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 		c.KafkaAdvertise = b.addr
 	}))
 	b.Node = servertest.Start(t, opts...)
-	b.Node.Node().Groups().Coordinator.Close() // it would load the same logs, and write to them
 	b.groups = coordinator.New(coordinator.Options{
 		Topics: b.Broker, Logs: b.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 4,
 		Group: group.Config{

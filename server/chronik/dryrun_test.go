@@ -42,7 +42,7 @@ func TestApplyMovesATopicWithItsState(t *testing.T) {
 	applies(t, topics+"queues: [{name: a, topics: [mails, x]}, {name: b, topics: [y]}]", exitOK, "created")
 	must(t, "1\n2\n", "produce", "mails")
 	must(t, "", "queue", "purge", "a")
-	applies(t, topics+"queues: [{name: c, topics: [mails]}]", exitOK, `will deliver 2 existing records of topic mails, although queue "a" has finished 2`, "--dry-run")
+	applies(t, topics+"queues: [{name: c, topics: [mails]}]", exitOK, `will deliver 2 existing records of topic mails, although queue "a" has finished or skipped 2`, "--dry-run")
 	applies(t, topics+"queues: [{name: a, topics: [y], state_from: b}, {name: b, topics: [mails], state_from: a}]", exitFailed, "use two runs", "--allow-data-loss")
 
 	const moved = topics + "queues: [{name: a, topics: [x]}, {name: b, topics: [mails, y], state_from: a}]"
@@ -80,8 +80,11 @@ func TestExportHasOnlyAChosenReplicationFactor(t *testing.T) {
 	if _, err := node.Broker.Reassign(t.Context(), "uneven", 1, []server.NodeID{2}); err != nil {
 		t.Fatal(err)
 	}
-	applies(t, uneven, exitOK, "replication_factor: (3 or fewer) -> 3")
-	applies(t, uneven, exitOK, "no changes")
+	applies(t, uneven, exitOK, "some partitions of topic uneven have fewer than 3 replicas", "--dry-run", "--exit-code")
+	must(t, "", "topic", "alter", "uneven", "--replication-factor", "3")
+	if got := applies(t, uneven, exitOK, "no changes"); strings.Contains(got.err, "fewer") {
+		t.Errorf("after the repair: %+v", got)
+	}
 }
 
 func TestTopicAlterChecksPartitionsAgainstTheNewPolicy(t *testing.T) {

@@ -250,7 +250,7 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	if !found {
 		return r, false, err
 	}
-	if r, err = p.decode(letter); err != nil || !isLetterOf(&r, p.jobID(it.Offset)) {
+	if r, err = p.decode(letter); err != nil || !isLetterOf(p.l.o.Cluster, &r, p.id.Queue, p.jobID(it.Offset)) {
 		return r, false, err
 	}
 	r, found = restoreLetter(r, it.Offset, it.HasKey)
@@ -258,9 +258,13 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 }
 
 // isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.
-// It ignores the header with the queue's name, because a copied state refers to the letters of another queue.
-func isLetterOf(r *record.Record, id JobID) bool {
-	for _, want := range originHeaders("", id)[1:] {
+// A copied state refers to another queue's letters. Those count unless they are from an earlier topic of the job's name.
+func isLetterOf(cluster Cluster, r *record.Record, queue string, id JobID) bool {
+	headers := originHeaders(queue, id)
+	if t, err := cluster.Topic(id.Topic); err == nil && r.Timestamp >= t.CreatedAt.UnixMilli() {
+		headers = slices.DeleteFunc(headers, func(h record.HeaderKV) bool { return h.Key == DeadQueueHeader })
+	}
+	for _, want := range headers {
 		same := func(h record.HeaderKV) bool {
 			return h.Key == want.Key && deadHeaders.Text(r.Headers, h.Value) == string(want.Value)
 		}

@@ -89,8 +89,11 @@ func (p *planner) updateTopic(have client.Topic, want manifest.Topic) {
 		p.failf(want.At, "topic %s has %d partitions, and none can be removed: write \"partitions: %[2]d\"", want.Name, have.Partitions)
 	}
 	// The replication factor limits min.insync.replicas, so it rises first and falls last.
-	if want.ReplicationFactor > have.ReplicationFactor || want.ReplicationFactor == have.ReplicationFactor && have.UnevenReplication {
+	if want.ReplicationFactor > have.ReplicationFactor {
 		p.updateReplication(have, want)
+	} else if want.ReplicationFactor == have.ReplicationFactor && have.UnevenReplication { // an operator may have moved them on purpose
+		p.notef("some partitions of topic %s have fewer than %d replicas; to add replicas, use \"chronik topic alter %[1]s --replication-factor %[2]d\"",
+			want.Name, want.ReplicationFactor)
 	}
 	if !maps.Equal(have.Configs, want.Configs) {
 		p.updateConfigs(have, want)
@@ -108,9 +111,6 @@ func (p *planner) updateReplication(have client.Topic, want manifest.Topic) {
 	step := Step{
 		Action: Update, Kind: "topic", Name: want.Name, at: want.At, Warnings: new(Warnings),
 		Details: []string{fmt.Sprintf("replication_factor: %d -> %d", have.ReplicationFactor, want.ReplicationFactor)},
-	}
-	if have.UnevenReplication {
-		step.Details = []string{fmt.Sprintf("replication_factor: (%d or fewer) -> %d", have.ReplicationFactor, want.ReplicationFactor)}
 	}
 	if have.Configs[minInsync] != want.Configs[minInsync] {
 		p.notef("both replication_factor and %s of topic %s change, so a dry run can lack warnings about them; to see those, use two runs", minInsync, want.Name)

@@ -69,7 +69,7 @@ func (a *Admin) SetReplicationFactor(ctx context.Context, topic string, factor i
 	if err := a.checkFactor(e, factor, e.Partitions...); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if nodes := len(a.meta.MemberIDs()); factor > nodes {
+	if nodes := max(len(a.meta.MemberIDs()), len(a.meta.Registered())); factor > nodes {
 		return fmt.Errorf("%s: %w: %d replicas, but the cluster has %d node(s)", op, domain.ErrInvalidReplication, factor, nodes)
 	}
 	if e.Topic.AutomaticReplication && !a.meta.AwaitAllowed(ctx, format.FixedReplication) {
