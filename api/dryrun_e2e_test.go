@@ -156,12 +156,15 @@ func TestDryRunsCoverEveryOperation(t *testing.T) {
 	}
 }
 
-func TestWorkerIsWarnedOfExistingRecordsOnce(t *testing.T) {
+func TestRenamedWorkerIsWarnedOnce(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t)
 	produce(t, n, "jobs", "a", "b")
 	q := queueClient{t: t, n: n, name: "workers"}
-	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings(`queue "workers" will deliver 2 existing records of topic jobs`)
+	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings()
+	q.send("POST /purge", "").want(http.StatusOK)
+	q.name = "renamed"
+	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings(`queue "renamed" will deliver 2 existing records of topic jobs, although queue "workers"`)
 	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings()
 }
 

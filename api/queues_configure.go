@@ -103,6 +103,7 @@ type queueRequest struct {
 	name         string
 	stateFrom    string // the queue whose state the added topics get, if any
 	triesToMove  bool   // it has "from" without topics, so it expects an effect even if the value is the same
+	byWorker     bool   // a receive creates the queue
 	validateOnly bool
 }
 

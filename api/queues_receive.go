@@ -73,7 +73,7 @@ func (s *Server) queueToReceiveFrom(
 			problem.Quote(name))
 	case unknown, err == nil && len(topics) > 0 && awaitsTopics(&q.Settings):
 		var result queueResult
-		result, err = s.configureQueue(r, who, queueRequest{name: name}, func(current *queue.Settings) (queue.Settings, error) {
+		result, err = s.configureQueue(r, who, queueRequest{name: name, byWorker: true}, func(current *queue.Settings) (queue.Settings, error) {
 			settings := queue.Defaults(name)
 			if current != nil {
 				settings = *current

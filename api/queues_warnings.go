@@ -71,7 +71,10 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 			most, furthest = n, problem.Quote(b.queue.Name)
 		}
 	}
-	if most == 0 {
+	switch {
+	case most == 0 && c.byWorker: // writing jobs and then starting the first worker is the usual order
+		return nil
+	case most == 0:
 		return []string{text + "; to start after them, set from to latest"}
 	}
 	return []string{fmt.Sprintf("%s, although queue %s has finished or skipped %d of them; if it replaces that queue, set state_from to %[2]s", text, furthest, most)}
