@@ -386,11 +386,13 @@ func followKafka(p *pastedPage) {
 	p.replace("localhost:9092", servertest.Start(p.t).Kafka)
 	p.run("kcat -P", "hello\n")
 	p.run("client.rack", "hello\n")
+	p.take("kafka-configs.sh") // it needs Apache Kafka's scripts; package kafka tests the same request
 }
 
 func followReplication(p *pastedPage) {
 	p.do("CHRONIK_SERVER=" + servertest.StartCluster(p.t, 3).Nodes[0].URL)
 	p.run("topic create", "min.insync.replicas")
+	p.run("--dry-run", "would be altered", "will have 2 replicas instead of 3", "topic orders altered")
 }
 
 func followMonitoring(p *pastedPage) {
