@@ -250,7 +250,7 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	if !found {
 		return r, false, err
 	}
-	if r, err = p.decode(letter); err != nil || !isLetterOf(p.l.o.Cluster, &r, p.id.Queue, p.jobID(it.Offset)) {
+	if r, err = p.decode(letter); err != nil || !isLetterOf(&r, p.queue, p.jobID(it.Offset)) {
 		return r, false, err
 	}
 	r, found = restoreLetter(r, it.Offset, it.HasKey)
@@ -258,10 +258,9 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 }
 
 // isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.
-// A copied state refers to another queue's letters. Those count unless they are from an earlier topic of the job's name.
-func isLetterOf(cluster Cluster, r *record.Record, queue string, id JobID) bool {
-	headers := originHeaders(queue, id)
-	if t, err := cluster.Topic(id.Topic); err == nil && r.Timestamp >= t.CreatedAt.UnixMilli() {
+func isLetterOf(r *record.Record, q *Queue, id JobID) bool {
+	headers := originHeaders(q.Name, id)
+	if q.Subscriptions[id.Topic].Copied {
 		headers = slices.DeleteFunc(headers, func(h record.HeaderKV) bool { return h.Key == DeadQueueHeader })
 	}
 	for _, want := range headers {

@@ -34,6 +34,8 @@ type Subscription struct {
 	Earliest int32 `json:"earliest,omitempty"`
 	// Origins has the partitions that start elsewhere, or in a later generation.
 	Origins Origins `json:"origins,omitempty"`
+	// Copied means that the state began as a copy, and so may refer to the dead letters of another queue.
+	Copied bool `json:"copied,omitempty"`
 }
 
 // Origin is where the delivery state of a partition begins.

@@ -98,7 +98,7 @@ func (c *Catalog) reserveGeneration(ctx context.Context, name string) (*Queue, e
 
 // copyState returns the subscription under which a queue finds the copy. Partitions without state get the origins of from.
 func (s *Service) copyState(ctx context.Context, from *Queue, to ID, t server.Topic, generation uint32) (Subscription, error) {
-	sub := Subscription{TopicID: t.ID, Generation: generation, Origins: Origins{}}
+	sub := Subscription{TopicID: t.ID, Generation: generation, Origins: Origins{}, Copied: true}
 	for p := range t.Partitions {
 		if origin, _ := from.Origin(t, p); origin.Offset != 0 {
 			sub.Origins[p] = Origin{Offset: origin.Offset, Generation: generation}

@@ -96,7 +96,7 @@ func (r *deadReader) letter(ctx context.Context, id JobID, state *delivery.Job) 
 		return letter, false, nil
 	}
 	letter, found, err = r.record(ctx, logName{topic, state.Letter.Partition}, server.TopicID{}, state.Letter.Offset)
-	return letter, found && isLetterOf(r.cluster, &letter, r.queue.Name, id), err
+	return letter, found && isLetterOf(&letter, r.queue, id), err
 }
 
 // record returns false for a record that is deleted or damaged. The zero topicID allows any topic.

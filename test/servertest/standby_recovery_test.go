@@ -642,3 +642,27 @@ func TestEmptyStandbyReportsNoCopyOfALostSource(t *testing.T) {
 	source.Kill()
 	awaitMirror(t, n, "an error of the groups", func(m client.Mirror) bool { return groupSync(m).Error != "" })
 }
+
+func TestStandbyRedrivesFromTheLettersOfARenamedQueue(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, nil)
+	call(t, source, "PUT /v1/queues/old", `{"topics":["t"]}`, jsonType).want(t, http.StatusCreated)
+	produceValues(t, source, "t", "dead")
+	var page struct{ Records []storedJob }
+	call(t, source, "POST /v1/queues/old/receive", `{"wait_ms":20000}`, jsonType).want(t, http.StatusOK).decode(t, &page)
+	call(t, source, "POST /v1/queues/old/ack", fmt.Sprintf(`{"reject":[{"receipt":%q}]}`, page.Records[0].Receipt), jsonType).want(t, http.StatusOK)
+	wait.Until(t, "the job is dead", func() bool {
+		var job struct{ State string }
+		call(t, source, "GET /v1/queues/old/jobs/t/0/0", "").want(t, http.StatusOK).decode(t, &job)
+		return job.State == "dead"
+	})
+	call(t, source, "PUT /v1/queues/work", `{"topics":["t"],"state_from":"old","dead_letter_topic":"old.dead"}`, jsonType).want(t, http.StatusCreated)
+
+	createMirror(t, n, standbySettings(false, source)) // its topics are newer than the letter
+	awaitStandby(t, n)
+	promoteStandby(t, n, false)
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
+	call(t, n, "POST /v1/queues/work/redrive", "").want(t, http.StatusOK)
+	wantJobValues(t, n, "dead")
+}

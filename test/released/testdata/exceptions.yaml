@@ -60,6 +60,7 @@
     - "server/internal/domain: Topic.UnevenReplication: new exported name"
     - "server/queue: Service.ConfigureFrom: new exported name"
     - "server/queue: Service.StateSource: new exported name"
+    - "server/queue: Subscription.Copied: new exported name"
     - "server: Broker.CheckGrowth: new exported name"
     - "server: Broker.SetReplicationFactor: new exported name"
 
