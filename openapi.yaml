@@ -8448,7 +8448,7 @@ components:
         warnings:
           type: array
           items: {type: string}
-          description: Present if the request has created the queue, and it will deliver records that another queue has finished.
+          description: Present if the request has created the queue, and it will deliver records that another queue may have finished.
     QueueRecord:
       type: object
       description: A record, as in `GroupRecord`, with its delivery count and receipt.

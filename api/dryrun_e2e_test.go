@@ -168,6 +168,17 @@ func TestRenamedWorkerIsWarnedOnce(t *testing.T) {
 	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings()
 }
 
+func TestWorkerIsWarnedIfItsOldQueueMayHaveSkippedJobs(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	produce(t, n, "jobs", "a", "b")
+	q := queueClient{t: t, n: n, name: "printers"}
+	q.send("PUT", `{"topics":["jobs"],"max_age_ms":3600000}`).want(http.StatusCreated)
+	q.send("POST /purge", "").want(http.StatusOK)
+	q.name = "renamed"
+	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings("will deliver 2 existing records of topic jobs; to start after them")
+}
+
 func TestStateFromRepeatsOnlyUnfinishedJobs(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]string{"a renamed queue": "", "a moved topic": `{"topics":["other"]}`} {
@@ -243,7 +254,7 @@ func TestCopyDeliversJobsThatOnlyTheDeadLettersHave(t *testing.T) {
 
 func TestRedriveIgnoresALetterFromAnEarlierTopicOfTheName(t *testing.T) {
 	t.Parallel()
-	n, clock := startWithSteppedClock(t)
+	n := servertest.Start(t)
 	q := queueClient{t: t, n: n}
 	for _, q.name = range []string{"first", "second"} {
 		produce(t, n, "jobs", q.name)
@@ -253,7 +264,6 @@ func TestRedriveIgnoresALetterFromAnEarlierTopicOfTheName(t *testing.T) {
 		if q.name == "first" {
 			q.send("DELETE", "").want(http.StatusNoContent)
 			call(t, n, "DELETE /v1/topics/jobs", nil).want(http.StatusNoContent)
-			clock.advance(time.Second)
 		}
 	}
 	call(t, n, "DELETE /v1/topics/jobs/partitions/0/records?before=1", nil).want(http.StatusNoContent)
@@ -282,6 +292,26 @@ func TestDeadLettersThatHTTPTurnsOnHaveTheirRecords(t *testing.T) {
 	q.awaitCounts(queueCounts{Dead: 1})
 	if got := values(firstPage(t, n, "mine")); !slices.Equal(got, []string{"payload"}) {
 		t.Errorf("the letters are %q", got)
+	}
+}
+
+func TestTurningDeadLettersOffKeepsTheChoiceToCopyRecords(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	produce(t, n, "jobs", "payload")
+	const copies = "errors.deadletterqueue.copy.record.enable"
+	_, _, err := n.Node().Queues().Configure(t.Context(), "share", func(*queue.Settings) (queue.Settings, error) {
+		s := queue.Defaults("share")
+		s.Topics, s.KafkaConfigs = []string{"jobs"}, map[string]string{"errors.deadletterqueue.topic.name": s.DeadLetterTopic, copies: "true"}
+		return s, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := queueClient{t: t, n: n, name: "share"}
+	q.send("PATCH", `{"dead_letter_topic":null}`).want(http.StatusOK)
+	if got := n.Node().Queues().List()[0].Settings.KafkaConfigs; len(got) != 1 || got[copies] != "true" {
+		t.Errorf("the Kafka configs are %v", got)
 	}
 }
 

@@ -208,7 +208,10 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if current != nil && (s.DeadLetterTopic == "") != (current.DeadLetterTopic == "") {
 		// Dead letters that are turned on over HTTP must have their records, whatever a Kafka client has chosen before.
 		s.KafkaConfigs = maps.Clone(s.KafkaConfigs)
-		maps.DeleteFunc(s.KafkaConfigs, func(name, _ string) bool { return strings.HasPrefix(name, "errors.deadletterqueue.") })
+		maps.DeleteFunc(s.KafkaConfigs, func(name, value string) bool {
+			copiesRecords := name == "errors.deadletterqueue.copy.record.enable" && value == "true"
+			return strings.HasPrefix(name, "errors.deadletterqueue.") && !copiesRecords
+		})
 	}
 	merge(&s.OrderByKey, byKey, c.resets("ordering"), defaults.OrderByKey)
 	// An operator, a 410 response or a restore pauses a queue, and the next deployment's PUT must not undo that.

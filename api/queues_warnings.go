@@ -61,18 +61,25 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 		records = "up to " + records
 	}
 	text := fmt.Sprintf("queue %s will deliver %s of topic %s", problem.Quote(c.name), records, topic)
-	replaceable := func(q *queue.Queue) bool {
-		return q.Name != c.name && !skipsMore(&q.Settings, c.after)
+	other := func(q *queue.Queue) bool { return q.Name != c.name && slices.Contains(q.Settings.Topics, topic) }
+	mayHaveFinished := 0 // includes the queues that cannot be measured
+	for _, q := range s.queues.List() {
+		if other(q) {
+			mayHaveFinished++
+		}
 	}
 	var most int64
 	var furthest string
-	for _, b := range s.measureQueues(ctx, who, topic, replaceable) {
-		if n := b.finishedAmong(t, &ages); n > most {
+	for _, b := range s.measureQueues(ctx, who, topic, other) {
+		switch n := b.finishedAmong(t, &ages); {
+		case n == 0 && !b.jobs.partial && !ages.newer.partial:
+			mayHaveFinished--
+		case n > most && !skipsMore(&b.queue.Settings, c.after):
 			most, furthest = n, problem.Quote(b.queue.Name)
 		}
 	}
 	switch {
-	case most == 0 && c.byWorker: // writing jobs and then starting the first worker is the usual order
+	case c.byWorker && mayHaveFinished <= 0 && most == 0: // writing jobs and then starting the first worker is the usual order
 		return nil
 	case most == 0:
 		return []string{text + "; to start after them, set from to latest"}

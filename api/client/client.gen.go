@@ -3345,7 +3345,7 @@ type QueuePage struct {
 	// RetryAfterMs Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
 	RetryAfterMs *int64 `json:"retry_after_ms,omitempty"`
 
-	// Warnings Present if the request has created the queue, and it will deliver records that another queue has finished.
+	// Warnings Present if the request has created the queue, and it will deliver records that another queue may have finished.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
 

@@ -35,7 +35,7 @@ type Received struct {
 	Results []AckResult   `json:"results"` // of the request's Acks
 	// RetryAfterMs is set if there are no records because of a quota.
 	RetryAfterMs int64 `json:"retry_after_ms,omitempty"`
-	// Warnings are set if the request has created a queue that will repeat another queue's jobs.
+	// Warnings are set if the request has created a queue that may repeat another queue's jobs.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

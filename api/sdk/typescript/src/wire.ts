@@ -693,7 +693,7 @@ export interface components {
              * @description Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
              */
             retry_after_ms?: number;
-            /** @description Present if the request has created the queue, and it will deliver records that another queue has finished. */
+            /** @description Present if the request has created the queue, and it will deliver records that another queue may have finished. */
             warnings?: string[];
         };
         /** @description The counts of one partition, as in `Queue`. They are absent if the partition is unavailable. */
