@@ -392,7 +392,7 @@ func followKafka(p *pastedPage) {
 func followReplication(p *pastedPage) {
 	p.do("CHRONIK_SERVER=" + servertest.StartCluster(p.t, 3).Nodes[0].URL)
 	p.run("topic create", "min.insync.replicas")
-	p.run("--dry-run", "would be altered", "will have 2 replicas instead of 3", "topic orders altered")
+	p.do("{ "+p.take("--dry-run")+"} 2>&1", "would be altered", "will have 2 replicas instead of 3", "topic orders altered")
 }
 
 func followMonitoring(p *pastedPage) {
