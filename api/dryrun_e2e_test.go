@@ -176,7 +176,7 @@ func TestWorkerIsWarnedIfItsOldQueueMayHaveSkippedJobs(t *testing.T) {
 	q.send("PUT", `{"topics":["jobs"],"max_age_ms":3600000}`).want(http.StatusCreated)
 	q.send("POST /purge", "").want(http.StatusOK)
 	q.name = "renamed"
-	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings("will deliver 2 existing records of topic jobs; to start after them")
+	q.send("POST /receive", `{"topics":["jobs"]}`).wantWarnings("will deliver 2 existing records of topic jobs, and another queue may have finished")
 }
 
 func TestStateFromRepeatsOnlyUnfinishedJobs(t *testing.T) {

@@ -81,6 +81,8 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 	switch {
 	case c.byWorker && mayHaveFinished <= 0 && most == 0: // writing jobs and then starting the first worker is the usual order
 		return nil
+	case c.byWorker && most == 0:
+		return []string{text + ", and another queue may have finished some of them; if it replaces that queue, create it again with state_from"}
 	case most == 0:
 		return []string{text + "; to start after them, set from to latest"}
 	}

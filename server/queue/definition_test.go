@@ -16,7 +16,7 @@ import (
 func TestStoredDefinition(t *testing.T) {
 	want := &Queue{
 		Name: "q", ID: ID{1, 2}, CreatedAt: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Generation: 3,
-		Subscriptions: map[string]Subscription{"t": {TopicID: server.TopicID{9}, Generation: 1, Earliest: 2, Origins: Origins{1: {7, 3}}}},
+		Subscriptions: map[string]Subscription{"t": {TopicID: server.TopicID{9}, Generation: 1, Earliest: 2, Origins: Origins{1: {7, 3}}, Copied: true}},
 		Settings: Settings{
 			Topics: []string{"t"}, From: Start{Latest: true, Time: 5, Age: time.Hour}, Lock: time.Second, MaxDeliveries: 5, MaxLocked: 6,
 			Backoff: []time.Duration{time.Minute}, DeadLetterTopic: "d", DeadLetterOwner: &Owner{}, OrderByKey: true, Paused: true,

@@ -59,6 +59,7 @@ func TestFormatsThatARestoreNeeds(t *testing.T) {
 		{"config-origin", "k", "\x03", []int{5}},
 		{"queues", "q", "{}", []int{6}},
 		{"queues", "q", `{"settings":{"push":{"headers":{},"content_type":"auto"}}}`, []int{6, 8, 7}},
+		{"queues", "q", `{"subscriptions":{"a":{},"b":{"copied":true}}}`, []int{6, 9}},
 		{"mirrors", "/state", "{}", []int{7}},
 		{"mirror-progress", "k", "{}", []int{7}},
 		{"mirror-acls", "k", "{}", []int{7}},

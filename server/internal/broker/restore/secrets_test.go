@@ -22,7 +22,7 @@ var definitions = map[string]struct {
 }{
 	spaces.Queues: {reflect.TypeFor[queue.Queue](), map[string]string{
 		"":                       "id created_at settings subscriptions generation",
-		"/subscriptions":         "topic_id generation earliest origins",
+		"/subscriptions":         "topic_id generation earliest copied origins",
 		"/subscriptions/origins": "offset generation",
 		"/settings": `topics from lock timeout max_age max_deliveries max_locked backoff dead_letter_topic dead_letter_owner order_by_key paused
 			read_uncommitted where where_owner rate_limit push kafka_configs`,

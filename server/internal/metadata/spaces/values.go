@@ -25,13 +25,14 @@ func hasField(paths ...string) func(key string, value []byte) bool {
 }
 
 // isSet reports whether path leads to a value other than null, "", 0 or false. It ignores case, as a node's decoder does.
+// The element * matches every field.
 func isSet(value any, path []string) bool {
 	if len(path) == 0 {
 		return value != nil && value != "" && value != 0.0 && value != false
 	}
 	object, _ := value.(map[string]any)
 	for name, field := range object {
-		if strings.EqualFold(name, path[0]) && isSet(field, path[1:]) {
+		if (path[0] == "*" || strings.EqualFold(name, path[0])) && isSet(field, path[1:]) {
 			return true
 		}
 	}
