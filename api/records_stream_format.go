@@ -41,7 +41,8 @@ func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size 
 		}
 	case response.CSV:
 		st.record = st.style.AppendRecord(st.record[:0], topic, partition, rec)
-		if st.Buf.B = st.p.columns.AppendRow(st.Buf.B, topic, st.record); cap(st.record) > response.FlushSize {
+		st.Buf.B = st.p.columns.AppendRow(st.Buf.B, topic, st.record)
+		if cap(st.record) > response.FlushSize {
 			st.record = nil
 		}
 	case response.SSE:

@@ -81,7 +81,8 @@ func (s *Server) CreateTopic(
 	}
 	s.authz.PreviewConflict(identityOf(ctx), spec.Name)
 	var t server.Topic
-	if spec.ValidateOnly = deref(req.Body.ValidateOnly); spec.ValidateOnly {
+	spec.ValidateOnly = deref(req.Body.ValidateOnly)
+	if spec.ValidateOnly {
 		t, err = s.broker.CreateTopic(ctx, spec)
 		return gen.CreateTopic200JSONResponse(s.newTopicJSON(t)), err
 	}

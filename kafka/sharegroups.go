@@ -155,7 +155,8 @@ func (c *call) authorizeDeadLetters(s *queue.Settings) error {
 			return fmt.Errorf("%w: changing dead letters requires Read on all topics of the share group", ErrForbidden)
 		}
 	}
-	if s.DeadLetterOwner = nil; s.DeadLetterTopic == "" {
+	s.DeadLetterOwner = nil
+	if s.DeadLetterTopic == "" {
 		return nil
 	}
 	c.ownDeadLetters(s)

@@ -143,16 +143,17 @@ var console = sync.OnceValue(web.New)
 
 // serve hands requests to the API.
 func (n *Node) serve() {
-	var judge api.Security // nil without a secret file: there can be no users
+	var accounts api.Security // nil without a secret file: there can be no users
 	if n.secured != nil {
-		if judge = n.Security(); n.cfg.Insecure {
-			judge = insecureSecurity{n.Security()}
+		accounts = n.Security()
+		if n.cfg.Insecure {
+			accounts = insecureSecurity{n.Security()}
 		}
 	}
 	metadata, replicas, _ := n.broker.Internals()
 	deps := api.Deps{
 		Broker: n.broker, Groups: n.groupFront(), Transactions: n.front, Logger: n.log, Registry: n.registry, Gatherer: n.registry,
-		Security: judge, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
+		Security: accounts, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
 		AllowedOrigins: n.cfg.AllowedOrigins, Ready: n.checks, Replaced: n.peers.cluster.KnownFenced, LoadHistory: n.history.list,
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, TracePolling: n.cfg.TracePolling, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,

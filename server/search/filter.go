@@ -79,7 +79,8 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	if where.fast != nil {
 		switch got := where.fast(&f.vars); got {
 		case yes, no:
-			if f.succeeded = true; f.vars.nearMiss {
+			f.succeeded = true
+			if f.vars.nearMiss {
 				f.checkTypes(got == yes)
 			}
 			return got == yes, nil
@@ -96,7 +97,8 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 		return false, errNoBoolean
 	}
 	// Without a sign of a near miss, the second evaluation would double the time of a long search.
-	if f.succeeded = true; f.vars.nearMiss || !f.prefiltering() {
+	f.succeeded = true
+	if f.vars.nearMiss || !f.prefiltering() {
 		f.checkTypes(bool(matched))
 	}
 	return bool(matched), nil

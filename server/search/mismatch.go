@@ -34,7 +34,8 @@ func (m *mismatchError) Error() string {
 	subject, stored := "where", m.left
 	if call := m.where.part(m.call); call != nil && call.Kind() == ast.CallKind {
 		args := call.AsCall().Args()
-		if subject = written(args[0]); args[0].Kind() == ast.LiteralKind {
+		subject = written(args[0])
+		if args[0].Kind() == ast.LiteralKind {
 			subject, stored = written(args[1]), m.right
 		}
 	}
@@ -150,7 +151,8 @@ func (f *Filter) checkTypes(matched bool) {
 	}
 	if f.lenient == nil {
 		env, _ := environment() // Compile has used it, and has planned this expression
-		if f.lenient, _ = env.Program(where.checked, append([]cel.ProgramOption{cel.CustomDecoratorV2(f.lenientStep)}, new(plan).options()...)...); f.lenient == nil {
+		f.lenient, _ = env.Program(where.checked, append([]cel.ProgramOption{cel.CustomDecoratorV2(f.lenientStep)}, new(plan).options()...)...)
+		if f.lenient == nil {
 			return
 		}
 	}

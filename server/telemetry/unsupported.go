@@ -34,7 +34,8 @@ func warnExporters(log *slog.Logger) {
 func unsupported(variable string, supported ...string) string {
 	var names []string
 	for name := range strings.SplitSeq(env(variable), ",") {
-		if name = strings.TrimSpace(name); name != "" && !slices.Contains(supported, name) {
+		name = strings.TrimSpace(name)
+		if name != "" && !slices.Contains(supported, name) {
 			names = append(names, name)
 		}
 	}

@@ -47,8 +47,8 @@ type Entry struct {
 	Node string
 }
 
-// Check judges configs before they are stored. replicas is the topic's
-// replication factor, on which a default depends. Names are judged in
+// Check validates configs before they are stored. replicas is the topic's
+// replication factor, on which a default depends. Names are checked in
 // order, so that the same request gets the same error.
 func Check(configs map[string]string, replicas int32) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {

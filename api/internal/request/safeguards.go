@@ -78,7 +78,8 @@ func findSafeguardInBody(body []byte) (name, why string) {
 		name = token.String()
 		var value jsontext.Value
 		if value, err = dec.ReadValue(); err == nil && value.Kind() != 'n' {
-			if why = safeguard(name, string(bytes.Trim(value, `"`))); why != "" {
+			why = safeguard(name, string(bytes.Trim(value, `"`)))
+			if why != "" {
 				return problem.Clip(name), why
 			}
 		}
@@ -92,7 +93,8 @@ func findSafeguard(query string) (name, why string) {
 			pair = plain
 		}
 		name, value, _ := strings.Cut(pair, "=")
-		if name = strings.TrimSpace(name); safeguard(name, value) != "" {
+		name = strings.TrimSpace(name)
+		if safeguard(name, value) != "" {
 			return problem.Clip(name), safeguard(name, value)
 		}
 	}

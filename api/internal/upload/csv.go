@@ -26,7 +26,8 @@ func (st *stream) csvOptions() (o server.CSVOptions, err error) {
 		o.InferTypes, err = request.ParseBool(InferTypesParam, query.Get(InferTypesParam))
 	}
 	if query.Has(StringColumnsParam) && err == nil {
-		if o.StringColumns = strings.Split(query.Get(StringColumnsParam), ","); !o.InferTypes {
+		o.StringColumns = strings.Split(query.Get(StringColumnsParam), ",")
+		if !o.InferTypes {
 			err = problem.InvalidParameter(StringColumnsParam, "requires %s=true; without it, every cell is a string", InferTypesParam)
 		}
 	}

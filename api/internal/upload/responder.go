@@ -159,7 +159,8 @@ func (r *responder) finish(bodyErr error) {
 			failed = r.sum.anyFailure()
 		}
 	}
-	if r.sum.warning = r.st.csvWarning; r.sum.warning == "" && r.sum.failed == 0 && bodyErr == nil {
+	r.sum.warning = r.st.csvWarning
+	if r.sum.warning == "" && r.sum.failed == 0 && bodyErr == nil {
 		r.sum.warning = r.st.warning(r.sum.written)
 	}
 	if r.sum.warning != "" && !r.st.Minimal { // a response of lines has no other place for it

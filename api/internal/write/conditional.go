@@ -30,7 +30,8 @@ func (r *Request) ExpectsKey() bool { return r.Cond.Key.Check != partition.KeyAn
 // SetMatch makes an append depend on If-Match, or on If-None-Match: * if match is nil.
 func (r *Request) SetMatch(match *IfMatch) error {
 	first := partition.KeyCondition{Check: partition.KeyLastAt, Offset: server.MaxOffset} // see appendIfMatch
-	if r.Match = match; match == nil {
+	r.Match = match
+	if match == nil {
 		r.Match, first.Offset = &IfMatch{absent: true}, partition.NoOffset
 	}
 	if r.ExpectsKey() {

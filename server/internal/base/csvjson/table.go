@@ -108,7 +108,8 @@ func (t *table) readHeader(row []byte) (err error) {
 	}
 	t.types = slices.Repeat([]columnTypes{{infer: t.options.InferTypes}}, len(t.names))
 	for _, name := range t.options.StringColumns {
-		if name = strings.TrimSpace(name); !seen[name] {
+		name = strings.TrimSpace(name)
+		if !seen[name] {
 			return fmt.Errorf("the string column %.64q is not a column: the header has %.300s", name, fmt.Sprintf("%q", t.names))
 		}
 		t.types[slices.Index(t.names, name)].infer = false

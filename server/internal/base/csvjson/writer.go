@@ -117,7 +117,8 @@ func (c Columns) AppendRow(dst []byte, topic string, record []byte) []byte {
 			if !checked && json.Valid(value) {
 				document = value
 			}
-			if checked = true; document != nil {
+			checked = true
+			if document != nil {
 				field = jsonscan.Field(document, strings.TrimPrefix(name, "json."))
 			}
 			col.searched, col.inValue = true, col.inValue || field != nil

@@ -88,7 +88,8 @@ func (p *provider) RetrieveWithCredContext(cc *credentials.CredContext) (credent
 	defer p.mu.Unlock()
 	if err != nil && p.instance != nil {
 		// A refresh starts well before the keys expire.
-		if p.retryAt = p.now().Add(refreshPause); p.now().Before(p.current.Expiration) {
+		p.retryAt = p.now().Add(refreshPause)
+		if p.now().Before(p.current.Expiration) {
 			p.log.Warn("the object store's credentials were not refreshed", "valid_until", p.current.Expiration, "error", err)
 			return p.current, nil
 		}
@@ -96,7 +97,8 @@ func (p *provider) RetrieveWithCredContext(cc *credentials.CredContext) (credent
 	if err != nil {
 		return v, fmt.Errorf("%w: %v", ErrUnavailable, err) // a file may be in the middle of a rotation
 	}
-	if p.retryAt = (time.Time{}); v != p.current {
+	p.retryAt = time.Time{}
+	if v != p.current {
 		p.previous, p.current = p.current, v
 	}
 	return v, nil

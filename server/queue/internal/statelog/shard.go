@@ -135,7 +135,8 @@ func read(state *staterecord.State, from int64, limit int) response {
 	first, _ := slices.BinarySearch(numbers, from)
 	size := 0
 	for _, n := range numbers[first:] {
-		if r.more = size >= limit; r.more {
+		r.more = size >= limit
+		if r.more {
 			break
 		}
 		r.pages = append(r.pages, Page{Number: n, Data: state.Pages[n]})
