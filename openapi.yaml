@@ -1759,6 +1759,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Missed: {$ref: '#/components/headers/Log-Missed'}
+            Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
@@ -1804,6 +1806,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Missed: {$ref: '#/components/headers/Log-Missed'}
+            Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
@@ -4024,14 +4028,15 @@ paths:
     post:
       operationId: recoverPartitions
       tags: [cluster]
-      summary: Recover all offline partitions
+      summary: Recover all offline and damaged partitions
       description: >-
         Runs an unclean election for each offline partition, including those of internal topics, and chooses the live
-        replica with the latest log. **Acknowledged records may be lost.** With `dry_run`, nothing changes.
+        replica with the latest log. It then sets aside the damaged batches of which no intact copy is found.
+        **Acknowledged records may be lost.** With `dry_run`, nothing is lost.
 
 
         The request waits up to 15 seconds for partitions whose nodes have just stopped or started. A partition that
-        stays offline does not fail the request, so check `failed`.
+        stays offline or damaged does not fail the request, so check `failed` and `still_damaged`.
       requestBody:
         required: true
         content:
@@ -4040,7 +4045,7 @@ paths:
             example: {dry_run: true}
       responses:
         '200':
-          description: The result for each partition that was offline.
+          description: The result for each partition that was offline or damaged.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Recovery'}
@@ -6048,8 +6053,8 @@ components:
       schema: {type: string}
     Log-Missed:
       description: >-
-        With `clamp`, reports deleted records if the response format has no `missed` field. Each line is one element of
-        `missed` as JSON, for one partition. Gaps found after the response has started are sent in the trailer.
+        Reports deleted or lost records if the response format has no `missed` field. For a key, it names the lost
+        ranges that may have had a newer record. Each line is one element of `missed` as JSON, for one partition. Gaps found after the response has started are sent in the trailer.
       schema: {type: string}
       example: '{"partition":0,"offset":100,"log_start_offset":250}'
     Log-Missed-Omitted:
@@ -6585,6 +6590,7 @@ components:
         properties:
           topic: {type: string, description: The topic name. Present in polls and in reads of several topics.}
           partition: {type: integer, format: int32}
+          damaged: {type: boolean, description: Present if the records were lost to damage. Earlier records may still exist.}
           offset: {type: integer, format: int64, description: The first missing offset.}
           log_start_offset: {type: integer, format: int64, description: The offset at which the read continued.}
     RecordPage:
@@ -9103,6 +9109,11 @@ components:
         partitions: {type: integer, format: int32}
         offline_partitions: {type: integer, format: int32}
         under_replicated_partitions: {type: integer, format: int32}
+        damaged_ranges: {type: integer, description: The number of damaged ranges that no node has repaired. Absent before 0.6.0.}
+        damage:
+          type: array
+          items: {$ref: '#/components/schemas/DamagedRange'}
+          description: Those ranges in the topics that the user may describe, at most 1,000 for each node.
         racks:
           type: array
           items: {$ref: '#/components/schemas/Rack'}
@@ -9164,6 +9175,12 @@ components:
             `healthy`, `slow_disk`, `slow_network`, or `probation` after the node was slow or failed repeatedly. A node
             that is not healthy leads only the partitions that no healthier replica can lead. Independent of `alive`.
         health_reason: {type: string, description: Why the node is not healthy. Absent if it is.}
+        verified_since:
+          type: string
+          format: date-time
+          description: >-
+            The time of the last complete scrub: the node has written or verified all of its segments since then. For other
+            nodes than the responding one, it may be up to an hour too early. Present only in the cluster's description.
         voter:
           type: boolean
           description: Whether the node votes in the metadata Raft group. A node that joins starts as a learner.
@@ -9312,6 +9329,49 @@ components:
           type: array
           description: The offline partitions of the topics that the user may describe, sorted by topic and number.
           items: {$ref: '#/components/schemas/PartitionRecovery'}
+        damaged: {type: integer, description: The number of partitions that had damaged records.}
+        still_damaged: {type: integer, description: 'How many of them stay damaged, or would after a dry run.'}
+        damage:
+          type: array
+          description: The damaged partitions of the topics that the user may describe, sorted by topic and number.
+          items: {$ref: '#/components/schemas/DamageRecovery'}
+    DamageRecovery:
+      type: object
+      required: [topic, partition, lost, aborted, unreachable_nodes]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        lost:
+          type: array
+          description: The offsets without an intact copy. Empty if the partition was repaired without a loss.
+          items: {$ref: '#/components/schemas/OffsetRange'}
+        aborted:
+          type: array
+          description: The offsets within which transactions are aborted in this partition, because their markers are lost.
+          items: {$ref: '#/components/schemas/OffsetRange'}
+        unreachable_nodes:
+          type: array
+          description: The replicas that did not respond. They may have an intact copy.
+          items: {type: integer, format: int32}
+        backup_error: {type: string, description: 'Why the continuous backup, which may have an intact copy, was not read.'}
+        error: {type: string, description: Why the partition stays damaged.}
+    OffsetRange:
+      type: object
+      required: [first_offset, last_offset]
+      properties:
+        first_offset: {type: integer, format: int64}
+        last_offset: {type: integer, format: int64}
+    DamagedRange:
+      type: object
+      description: Offsets that a node cannot read from its replica.
+      required: [node, topic, partition, first_offset, last_offset, may_have_markers]
+      properties:
+        node: {type: integer, format: int32}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        first_offset: {type: integer, format: int64}
+        last_offset: {type: integer, format: int64}
+        may_have_markers: {type: boolean, description: Whether the outcome of transactions may depend on the range.}
     PartitionRecovery:
       type: object
       required: [topic, partition]
@@ -9702,6 +9762,7 @@ components:
         - unusable_restore_point
         - object_store_not_configured
         - object_store_taken
+        - record_lost
         - offset_trimmed
         - offset_conflict
         - fenced
@@ -10310,6 +10371,12 @@ components:
       retryable: false
       outcome: not_applied
       description: The ID was never used, has expired or belongs to another user. Check `id` and `owner`.
+    record_lost:
+      title: The key's newest record was lost
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The record was damaged and has been set aside, so an older value would be wrong. Write or delete the key again.
     offset_trimmed:
       title: The offset was trimmed
       status: 410

@@ -165,6 +165,7 @@ func (s *Server) DescribeCluster(
 		out.ReadOnly = &info.ReadOnly
 	}
 	s.addRacks(&out)
+	s.addIntegrity(identityOf(ctx), &out)
 	return out, nil
 }
 

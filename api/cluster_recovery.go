@@ -17,9 +17,12 @@ type recoveryRequestJSON struct {
 }
 
 type recoveryJSON struct {
-	Offline    int                     `json:"offline"`
-	Failed     int                     `json:"failed"`
-	Partitions []partitionRecoveryJSON `json:"partitions"`
+	Offline      int                     `json:"offline"`
+	Failed       int                     `json:"failed"`
+	Partitions   []partitionRecoveryJSON `json:"partitions"`
+	Damaged      int                     `json:"damaged"`
+	StillDamaged int                     `json:"still_damaged"`
+	Damage       []damageRecoveryJSON    `json:"damage,omitempty"`
 }
 
 type partitionRecoveryJSON struct {
@@ -59,6 +62,18 @@ func (s *Server) recoverPartitions(w http.ResponseWriter, r *http.Request) error
 		}
 		if s.authz.MayDescribe(who, auth.Topic, p.Topic) {
 			out.Partitions = append(out.Partitions, row)
+		}
+	}
+	if s.ext.damage == nil {
+		return response.WriteJSON(w, out)
+	}
+	for _, d := range s.ext.damage.RecoverDamage(r.Context(), deref(body.Topic), body.DryRun) {
+		out.Damaged++
+		if d.Err != nil {
+			out.StillDamaged++
+		}
+		if s.authz.MayDescribe(who, auth.Topic, d.Topic) {
+			out.Damage = append(out.Damage, newDamageRecoveryJSON(d))
 		}
 	}
 	return response.WriteJSON(w, out)

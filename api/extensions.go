@@ -36,6 +36,7 @@ type extensions struct {
 	configs      configChecker     // if nil, a change of a topic's configs with validate_only is rejected
 	keys         keyPlacer         // if nil, the error for an unknown key names no former partition
 	resizes      topicResizer      // if nil, added partitions cannot be validated, and the replication route responds with 404
+	damage       damageHandler     // if nil, the cluster's description and its recovery leave damaged records out
 	copies       stateCopier       // if nil, a queue's state_from is rejected
 }
 
@@ -45,6 +46,11 @@ type electionPlanner interface {
 
 type recoverer interface {
 	Recover(ctx context.Context, topic string, dryRun bool) ([]server.Recovery, error)
+}
+
+type damageHandler interface {
+	Integrity() server.Integrity
+	RecoverDamage(ctx context.Context, topic string, dryRun bool) []server.DamageRecovery
 }
 
 type rackReporter interface{ Racks() server.RackReport }
@@ -117,12 +123,13 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, q}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, b, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
 	e.elections, _ = d.Broker.(electionPlanner)
 	e.recovery, _ = d.Broker.(recoverer)
+	e.damage, _ = d.Broker.(damageHandler)
 	e.racks, _ = d.Broker.(rackReporter)
 	e.spread, _ = d.Broker.(spreader)
 	e.stats, _ = d.Broker.(topicMeasurer)

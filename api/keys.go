@@ -82,8 +82,11 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 			return denied
 		}
 		if errors.Is(err, server.ErrUnknownKey) {
-			at.Live = false
+			at.Offset, at.Live = -1, false
 		} else if err != nil {
+			return err
+		}
+		if err := s.checkKeyLosses(r.Context(), w.Header(), t, p, key, at.Offset); err != nil {
 			return err
 		}
 		if !at.Live {

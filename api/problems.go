@@ -91,6 +91,7 @@ const (
 	CodeInTransaction        = problem.CodeInTransaction
 	CodeUnknownTransaction   = problem.CodeUnknownTransaction
 	CodeOffsetTrimmed        = problem.CodeOffsetTrimmed
+	CodeRecordLost           = problem.CodeRecordLost
 	CodeOffsetConflict       = problem.CodeOffsetConflict
 	CodeFenced               = problem.CodeFenced
 	CodeKeyPrecondition      = problem.CodeKeyPrecondition

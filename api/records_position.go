@@ -108,6 +108,9 @@ func (rn *renderer) appendMissed(dst []byte, gaps []read.Gap) []byte {
 
 func (rn *renderer) appendGap(dst []byte, gap read.Gap) []byte {
 	dst = appendNumber(rn.openPartition(dst, gap.Topic, gap.Partition), `,"offset":`, gap.From)
+	if gap.Damaged {
+		dst = append(dst, `,"damaged":true`...)
+	}
 	return append(appendNumber(dst, `,"log_start_offset":`, gap.LogStart), '}')
 }
 

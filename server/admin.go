@@ -7,8 +7,10 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/producerids"
+	"github.com/chroniklog/chronik/server/internal/broker/repair"
 	"github.com/chroniklog/chronik/server/internal/broker/restore"
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
@@ -208,7 +210,14 @@ func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32,
 func (b *Broker) Yield(ctx context.Context, cmd meta.Command) { b.replicas.Yield(ctx, cmd) }
 
 // State returns the broker's gauges for a metrics scrape.
-func (b *Broker) State() telemetry.State { return b.replicas.State() }
+func (b *Broker) State() telemetry.State {
+	s := b.replicas.State()
+	s.ScrubAge = b.store.ScrubAge()
+	for _, d := range b.repairs.LocalDamage() {
+		s.Damage = append(s.Damage, telemetry.Damage{Topic: d.Topic, Partition: d.Partition, From: d.From, To: d.To})
+	}
+	return s
+}
 
 // LogSizes lists the logs on this node.
 func (b *Broker) LogSizes() (list []LogSize) { return b.replicas.LogSizes() }
@@ -216,7 +225,21 @@ func (b *Broker) LogSizes() (list []LogSize) { return b.replicas.LogSizes() }
 // DiskSpace returns the total and free bytes of the data directory's volume.
 func (b *Broker) DiskSpace() (total, free int64, err error) { return b.store.Volume() }
 
-// Corrupt is the store's callback for a log whose synced data is unreadable.
+// Repairs returns the service that repairs damaged logs in place. Its Notice is the store's callback for damage.
+func (b *Broker) Repairs() *repair.Service { return b.repairs }
+
+// Integrity returns the damage that the nodes have reported, and their progress in scrubbing.
+func (b *Broker) Integrity() Integrity { return b.repairs.Integrity() }
+
+// RecoverDamage sets aside the damaged records of a topic, or of all topics if it is empty, that have no intact copy.
+func (b *Broker) RecoverDamage(ctx context.Context, topic string, dryRun bool) []DamageRecovery {
+	return b.repairs.Recover(ctx, topic, dryRun)
+}
+
+// KeyHash is the hash of the keys in Losses.
+func KeyHash(key []byte) uint32 { return domain.KeyHash(key) }
+
+// Corrupt replaces a log whose synced data is unreadable with a copy of another replica.
 func (b *Broker) Corrupt(id plog.ID, _ error) { b.replicas.Corrupt(id) }
 
 // LogsCompared reports whether the comparison of logs after a restart has finished or its grace period is over.

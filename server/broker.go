@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/broker/producerids"
+	"github.com/chroniklog/chronik/server/internal/broker/repair"
 	"github.com/chroniklog/chronik/server/internal/broker/restore"
 	"github.com/chroniklog/chronik/server/internal/broker/spreader"
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
@@ -45,6 +46,7 @@ type Broker struct {
 	cluster   *clusteradmin.Admin
 	spreader  *spreader.Spreader
 	restorer  *restore.Restorer
+	repairs   *repair.Service
 	entries   *entries.Set
 
 	awaitedByMirror func(topic string) (mirror string) // set before Start; see MirrorAdmin
@@ -106,6 +108,7 @@ func New(o Options) *Broker {
 	b.cluster = clusteradmin.New(&b.o, b.meta, b.cache, b.nodes, b.replicas)
 	b.spreader = spreader.New(&b.o, b.meta, b.nodes, b.replicas, b.cluster)
 	b.restorer = restore.New(&b.o, b.meta, b.cache, b.nodes, b.topicMeta, b.topics, b.replicas)
+	b.repairs = repair.New(ctx, &b.o, b.meta, b.nodes, b.topicMeta, b.replicas)
 	b.entries = entries.New(b.meta, b.nodes)
 	return b
 }
@@ -138,6 +141,8 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 		return fmt.Errorf("start broker: %w", err)
 	}
 	b.entries.Start()
+	b.repairs.Start(store)
+	b.wg.Go(b.repairs.Run)
 	b.wg.Go(func() { retry.Every(b.ctx, b.o.Tuning.OrphanInterval, func() { b.AbortOrphans(b.ctx) }) })
 	b.wg.Go(func() { retry.Every(b.ctx, watchInterval, b.wakeIsolatedWatches) })
 	b.wg.Go(func() { retry.Every(b.ctx, exclusionInterval, b.checkExclusion) })

@@ -7,6 +7,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/broker/producerids"
+	"github.com/chroniklog/chronik/server/internal/broker/repair"
 	"github.com/chroniklog/chronik/server/internal/broker/restore"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
@@ -28,6 +29,9 @@ type (
 	UncleanPlan          = clusteradmin.UncleanPlan    // what an unclean election would do
 	ClusterInfo          = domain.ClusterInfo          // the cluster as this node knows it
 	ConfigEntry          = domain.ConfigEntry          // one topic config as described to a client
+	DamageRecovery       = repair.Recovery             // the recovery of one damaged partition
+	Integrity            = domain.Integrity            // the damage that the nodes have reported
+	Losses               = domain.Losses               // the damaged ranges of a topic that were set aside
 	Entry                = domain.Entry                // a named value of the metadata
 	Growth               = domain.Growth               // a request to add partitions to a topic
 	Listeners            = domain.Listeners            // the advertised addresses of a node's named listeners

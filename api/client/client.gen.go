@@ -125,6 +125,7 @@ const (
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	ReadOnly                    ErrorCode = "read_only"
 	RecordAborted               ErrorCode = "record_aborted"
+	RecordLost                  ErrorCode = "record_lost"
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
 	ReservedTopic               ErrorCode = "reserved_topic"
@@ -345,6 +346,8 @@ func (e ErrorCode) Valid() bool {
 	case ReadOnly:
 		return true
 	case RecordAborted:
+		return true
+	case RecordLost:
 		return true
 	case RecordTooLarge:
 		return true
@@ -1812,6 +1815,12 @@ type Cluster struct {
 	// Controller The controller's node ID, or 0 if none is known.
 	Controller int32 `json:"controller"`
 
+	// Damage Those ranges in the topics that the user may describe, at most 1,000 for each node.
+	Damage *[]DamagedRange `json:"damage,omitempty"`
+
+	// DamagedRanges The number of damaged ranges that no node has repaired. Absent before 0.6.0.
+	DamagedRanges *int `json:"damaged_ranges,omitempty"`
+
 	// Limits This node's limits. A topic's `max.message.bytes` may be lower.
 	Limits Limits `json:"limits"`
 
@@ -1923,6 +1932,38 @@ type NewUser struct {
 	// Password The generated password. It cannot be retrieved later.
 	Password *string  `json:"password,omitempty"`
 	Roles    []string `json:"roles"`
+}
+
+// DamageRecovery defines model for DamageRecovery.
+type DamageRecovery struct {
+	// Aborted The offsets within which transactions are aborted in this partition, because their markers are lost.
+	Aborted []OffsetRange `json:"aborted"`
+
+	// BackupError Why the continuous backup, which may have an intact copy, was not read.
+	BackupError *string `json:"backup_error,omitempty"`
+
+	// Error Why the partition stays damaged.
+	Error *string `json:"error,omitempty"`
+
+	// Lost The offsets without an intact copy. Empty if the partition was repaired without a loss.
+	Lost      []OffsetRange `json:"lost"`
+	Partition int32         `json:"partition"`
+	Topic     string        `json:"topic"`
+
+	// UnreachableNodes The replicas that did not respond. They may have an intact copy.
+	UnreachableNodes []int32 `json:"unreachable_nodes"`
+}
+
+// DamagedRange Offsets that a node cannot read from its replica.
+type DamagedRange struct {
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
+
+	// MayHaveMarkers Whether the outcome of transactions may depend on the range.
+	MayHaveMarkers bool   `json:"may_have_markers"`
+	Node           int32  `json:"node"`
+	Partition      int32  `json:"partition"`
+	Topic          string `json:"topic"`
 }
 
 // DamagedRecords defines model for DamagedRecords.
@@ -2754,6 +2795,9 @@ type MirrorVerifySummary struct {
 
 // Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
 type Missed = []struct {
+	// Damaged Present if the records were lost to damage. Earlier records may still exist.
+	Damaged *bool `json:"damaged,omitempty"`
+
 	// LogStartOffset The offset at which the read continued.
 	LogStartOffset int64 `json:"log_start_offset"`
 
@@ -2819,6 +2863,9 @@ type Node struct {
 
 	// Replicas The number of replicas on the node.
 	Replicas *int32 `json:"replicas,omitempty"`
+
+	// VerifiedSince The time of the last complete scrub: the node has written or verified all of its segments since then. For other nodes than the responding one, it may be up to an hour too early. Present only in the cluster's description.
+	VerifiedSince *time.Time `json:"verified_since,omitempty"`
 
 	// Voter Whether the node votes in the metadata Raft group. A node that joins starts as a learner.
 	Voter *bool `json:"voter,omitempty"`
@@ -2931,6 +2978,12 @@ type OffsetMove struct {
 	// To The new committed offset.
 	To    int64  `json:"to"`
 	Topic string `json:"topic"`
+}
+
+// OffsetRange defines model for OffsetRange.
+type OffsetRange struct {
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
 }
 
 // OffsetReset defines model for OffsetReset.
@@ -3830,6 +3883,12 @@ type RecordPage struct {
 
 // Recovery defines model for Recovery.
 type Recovery struct {
+	// Damage The damaged partitions of the topics that the user may describe, sorted by topic and number.
+	Damage *[]DamageRecovery `json:"damage,omitempty"`
+
+	// Damaged The number of partitions that had damaged records.
+	Damaged *int `json:"damaged,omitempty"`
+
 	// Failed How many of them stay offline, or would after a dry run.
 	Failed int `json:"failed"`
 
@@ -3838,6 +3897,9 @@ type Recovery struct {
 
 	// Partitions The offline partitions of the topics that the user may describe, sorted by topic and number.
 	Partitions []PartitionRecovery `json:"partitions"`
+
+	// StillDamaged How many of them stay damaged, or would after a dry run.
+	StillDamaged *int `json:"still_damaged,omitempty"`
 }
 
 // RecoveryRequest defines model for RecoveryRequest.
@@ -23485,6 +23547,8 @@ type GetKeyResponse200Headers struct {
 	LogKey            *string
 	LogKeyOmitted     *int
 	LogLeader         *string
+	LogMissed         *string
+	LogMissedOmitted  *int
 	LogOffset         *int
 	LogPartition      *int
 	LogSchemaError    *string
@@ -23638,6 +23702,8 @@ type HeadKeyResponse200Headers struct {
 	LogKey            *string
 	LogKeyOmitted     *int
 	LogLeader         *string
+	LogMissed         *string
+	LogMissedOmitted  *int
 	LogOffset         *int
 	LogPartition      *int
 	LogSchemaError    *string
@@ -35601,6 +35667,20 @@ func ParseGetKeyResponse(rsp *http.Response) (*GetKeyResponse, error) {
 			}
 			headers.LogLeader = &value
 		}
+		if values := rsp.Header.Values("Log-Missed"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Missed", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMissed = &value
+		}
+		if values := rsp.Header.Values("Log-Missed-Omitted"); len(values) > 0 {
+			var value int
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Missed-Omitted", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMissedOmitted = &value
+		}
 		if values := rsp.Header.Values("Log-Offset"); len(values) > 0 {
 			var value int
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Offset", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
@@ -35767,6 +35847,20 @@ func ParseHeadKeyResponse(rsp *http.Response) (*HeadKeyResponse, error) {
 				return nil, err
 			}
 			headers.LogLeader = &value
+		}
+		if values := rsp.Header.Values("Log-Missed"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Missed", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMissed = &value
+		}
+		if values := rsp.Header.Values("Log-Missed-Omitted"); len(values) > 0 {
+			var value int
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Missed-Omitted", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMissedOmitted = &value
 		}
 		if values := rsp.Header.Values("Log-Offset"); len(values) > 0 {
 			var value int

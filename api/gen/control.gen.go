@@ -107,6 +107,7 @@ const (
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	ReadOnly                    ErrorCode = "read_only"
 	RecordAborted               ErrorCode = "record_aborted"
+	RecordLost                  ErrorCode = "record_lost"
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
 	ReservedTopic               ErrorCode = "reserved_topic"
@@ -327,6 +328,8 @@ func (e ErrorCode) Valid() bool {
 	case ReadOnly:
 		return true
 	case RecordAborted:
+		return true
+	case RecordLost:
 		return true
 	case RecordTooLarge:
 		return true
@@ -610,6 +613,12 @@ type Cluster struct {
 	// Controller The controller's node ID, or 0 if none is known.
 	Controller int32 `json:"controller"`
 
+	// Damage Those ranges in the topics that the user may describe, at most 1,000 for each node.
+	Damage *[]DamagedRange `json:"damage,omitempty"`
+
+	// DamagedRanges The number of damaged ranges that no node has repaired. Absent before 0.6.0.
+	DamagedRanges *int `json:"damaged_ranges,omitempty"`
+
 	// Limits This node's limits. A topic's `max.message.bytes` may be lower.
 	Limits Limits `json:"limits"`
 
@@ -721,6 +730,18 @@ type NewUser struct {
 	// Password The generated password. It cannot be retrieved later.
 	Password *string  `json:"password,omitempty"`
 	Roles    []string `json:"roles"`
+}
+
+// DamagedRange Offsets that a node cannot read from its replica.
+type DamagedRange struct {
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
+
+	// MayHaveMarkers Whether the outcome of transactions may depend on the range.
+	MayHaveMarkers bool   `json:"may_have_markers"`
+	Node           int32  `json:"node"`
+	Partition      int32  `json:"partition"`
+	Topic          string `json:"topic"`
 }
 
 // Drain defines model for Drain.
@@ -1098,6 +1119,9 @@ type Node struct {
 
 	// Replicas The number of replicas on the node.
 	Replicas *int32 `json:"replicas,omitempty"`
+
+	// VerifiedSince The time of the last complete scrub: the node has written or verified all of its segments since then. For other nodes than the responding one, it may be up to an hour too early. Present only in the cluster's description.
+	VerifiedSince *time.Time `json:"verified_since,omitempty"`
 
 	// Voter Whether the node votes in the metadata Raft group. A node that joins starts as a learner.
 	Voter *bool `json:"voter,omitempty"`

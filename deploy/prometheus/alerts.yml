@@ -49,6 +49,24 @@ groups:
           summary: '{{ $labels.instance }} found a corrupt replica on its disk.'
           runbook: 'docs/OPERATIONS.md#chronikcorruption'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcorruption'
+      - alert: ChronikDamagedRecords
+        expr: >-
+          chronik_damaged_offsets > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot read or repair offsets {{ $labels.offsets }} of {{ $labels.topic }}/{{ $labels.partition }}.'
+          runbook: 'docs/OPERATIONS.md#chronikdamagedrecords'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdamagedrecords'
+      - alert: ChronikScrubOverdue
+        expr: >-
+          chronik_store_scrub_age_seconds > 3 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has not verified all of its data for three days.'
+          runbook: 'docs/OPERATIONS.md#chronikscruboverdue'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikscruboverdue'
       - alert: ChronikDiskFull
         expr: >-
           chronik_disk_full == 1

@@ -241,6 +241,38 @@ tests:
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcorruption'
       - {alertname: ChronikCorruption, eval_time: 90m, exp_alerts: []}
 
+  - name: damage that is repaired at once, and damage that stays
+    interval: 15s
+    input_series:
+      - {series: 'chronik_damaged_offsets{job="chronik",instance="a",topic="orders",partition="3",offsets="20 to 39"}', values: '20x20'}
+      - {series: 'chronik_damaged_offsets{job="chronik",instance="b",topic="orders",partition="3",offsets="0 to 19"}', values: '20 stale'}
+    alert_rule_test:
+      - {alertname: ChronikDamagedRecords, eval_time: 45s, exp_alerts: []}
+      - alertname: ChronikDamagedRecords
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a, topic: orders, partition: '3', offsets: 20 to 39}
+            exp_annotations:
+              summary: 'a cannot read or repair offsets 20 to 39 of orders/3.'
+              runbook: 'docs/OPERATIONS.md#chronikdamagedrecords'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdamagedrecords'
+
+  - name: scrubbing that falls behind
+    interval: 1m
+    input_series:
+      - {series: 'chronik_store_scrub_age_seconds{job="chronik",instance="a"}', values: '259201x70'}
+      - {series: 'chronik_store_scrub_age_seconds{job="chronik",instance="b"}', values: '259200x70'}
+    alert_rule_test:
+      - {alertname: ChronikScrubOverdue, eval_time: 59m, exp_alerts: []}
+      - alertname: ChronikScrubOverdue
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: 'a has not verified all of its data for three days.'
+              runbook: 'docs/OPERATIONS.md#chronikscruboverdue'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikscruboverdue'
+
   - name: a node that does not answer, and another job's
     interval: 15s
     input_series:

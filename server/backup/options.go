@@ -55,7 +55,8 @@ type Options struct {
 
 	// Topics, unless empty, are the only ones to verify or restore. ExcludedTopics are left out.
 	Topics, ExcludedTopics []string
-	// AllowGaps permits restoring a damaged backup. Damaged is called with all that it lacks, with or without AllowGaps.
+	// AllowGaps permits restoring a damaged backup, and backing up a cluster with damaged records. Damaged is called
+	// with all that a damaged backup lacks, with or without AllowGaps.
 	AllowGaps bool
 	Damaged   func([]Gap)
 }

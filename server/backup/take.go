@@ -104,6 +104,7 @@ func (t *taking) take(ctx context.Context) (*Manifest, error) {
 func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decision]bool) (*Manifest, error) {
 	t.m.Cluster.Topics = nil
 	for _, topic := range t.topics {
+		t.keepLosses(topic)
 		switch {
 		case topic.internal:
 		case t.deleted[topic.ID]:

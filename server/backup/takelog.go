@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -43,6 +44,9 @@ type logTaking struct {
 	quiet bool   // it does not count as progress
 	begun bool   // log.Start is known
 	gap   int64  // no offset from here on is missing
+
+	lastEpoch int32         // of the last batch
+	lost      domain.Losses // see passDamage
 
 	// readEpoch is the leader epoch before the first record was read. A later leader may have removed a tombstone
 	// or marker whose records that one still returned, because replicas compact at different times.
@@ -318,6 +322,9 @@ func (l *logTaking) readWhile(ctx context.Context, end int64, more func() bool) 
 			f, err = l.fetch(ctx)
 			return err
 		})
+		if code(err) == "corrupt_log" {
+			f.Batches, err = l.passDamage(ctx, err)
+		}
 		if code(err) == "offset_trimmed" {
 			if err := l.trimmed(ctx, end); err != nil {
 				return err
@@ -385,7 +392,7 @@ func (l *logTaking) write(batches []byte, end int64) error {
 		if first, ok := l.watch[h.ProducerID]; ok && h.BaseOffset >= first && !h.Transactional() {
 			l.holes = true
 		}
-		l.next = h.NextOffset()
+		l.next, l.lastEpoch = h.NextOffset(), h.LeaderEpoch
 		if l.observe != nil {
 			if err := l.observe(batch, &h); err != nil {
 				return err

@@ -20,11 +20,12 @@ import (
 
 // ClusterBackupCmd backs a cluster up.
 type ClusterBackupCmd struct {
-	Remote   `embed:""`
-	Dir      string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
-	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 128 MiB of memory for each."`
-	Copies   bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
-	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup or restore point. Does not contact a cluster."`
+	Remote    `embed:""`
+	Dir       string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
+	Parallel  int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 128 MiB of memory for each."`
+	Copies    bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
+	AllowGaps bool   `name:"allow-gaps" help:"Leave out records that are damaged in the cluster, and list them, instead of failing."`
+	Verify    bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup or restore point. Does not contact a cluster."`
 
 	PointFlags `embed:""`
 }
@@ -108,6 +109,10 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 	if !c.Verify && len(c.Topics)+len(c.ExcludedTopics) > 0 {
 		return usagef("a backup has all topics: --topic and --exclude-topic need --verify")
 	}
+	if c.Verify && c.AllowGaps {
+		return usagef("--allow-gaps applies to a new backup or a restore: a verification always lists all gaps")
+	}
+	o.AllowGaps = c.AllowGaps
 	if !c.Verify && (c.At != nil || c.Cluster != "") {
 		return usagef("--at and --cluster select a restore point to verify: add --verify")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -92,10 +93,32 @@ func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.
 			fmt.Fprintf(streams.Out, "\nnode %d is unhealthy (%s): %s\n", n.ID, n.Health, n.HealthReason)
 		}
 	}
-	if len(s.Racks) == 0 {
-		return nil
+	if err := writeIntegrity(streams.Out, s); err != nil || len(s.Racks) == 0 {
+		return err
 	}
 	return writeRacks(streams.Out, s)
+}
+
+// writeIntegrity shows the age of the oldest last pass of scrubbing, and the damage that no node has repaired.
+func writeIntegrity(w io.Writer, s client.Cluster) error {
+	var oldest *client.Node
+	for i, n := range s.Nodes {
+		if n.VerifiedSince != nil && (oldest == nil || n.VerifiedSince.Before(*oldest.VerifiedSince)) {
+			oldest = &s.Nodes[i]
+		}
+	}
+	if oldest != nil {
+		fmt.Fprintf(w, "\nlast full scrub    %v ago (node %d)\n", max(time.Since(*oldest.VerifiedSince), 0).Round(time.Second), oldest.ID)
+	}
+	if s.DamagedRanges == 0 {
+		return nil
+	}
+	fmt.Fprintf(w, "damaged            %d range(s); see `chronik cluster recover --dry-run`\n\n", s.DamagedRanges)
+	var rows [][]any
+	for _, d := range s.Damage {
+		rows = append(rows, []any{d.Topic, d.Partition, d.Node, describeRanges([]client.OffsetRange{d.OffsetRange})})
+	}
+	return writeTable(w, "DAMAGED PARTITION NODE OFFSETS", rows)
 }
 
 // ClusterIDCmd prints the cluster's id.

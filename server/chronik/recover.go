@@ -2,17 +2,19 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
 )
 
-// ClusterRecoverCmd elects leaders for all offline partitions.
+// ClusterRecoverCmd elects leaders for all offline partitions, and sets damaged records aside.
 type ClusterRecoverCmd struct {
 	Remote         `embed:""`
 	Topic          *string `name:"topic" placeholder:"TOPIC" help:"Recover only this topic. Default: all, including internal topics."`
 	DryRun         bool    `name:"dry-run" help:"Show which replica would lead and what could be lost, and change nothing."`
-	AcceptDataLoss bool    `name:"accept-data-loss" help:"Run the elections, although acknowledged records may be lost."`
+	AcceptDataLoss bool    `name:"accept-data-loss" help:"Run the elections and set damaged records aside, although acknowledged records may be lost."`
 }
 
 // Help shows examples.
@@ -21,7 +23,11 @@ func (ClusterRecoverCmd) Help() string {
 latest log. Records that only other nodes have are lost, even if those nodes return later.
 If you can, start the nodes in the DOWN column instead.
 
-Exits with 1 if a partition stays offline, or would after a dry run. It is safe to run again.
+Sets aside damaged batches of which neither a replica nor the continuous backup has a copy.
+Readers then continue after them, and get their offsets in "missed".
+
+Exits with 1 if a partition stays offline or damaged, or would after a dry run. It is safe to
+run again.
 
 Examples:
 
@@ -52,9 +58,11 @@ func (c ClusterRecoverCmd) Run(ctx context.Context, streams Streams) error {
 	if c.JSON() {
 		err = writeJSON(streams.Out, r)
 	} else {
-		err = c.write(streams, r)
+		err = errors.Join(c.write(streams, r), c.writeDamage(streams, r))
 	}
 	switch {
+	case err == nil && r.Failed == 0 && r.StillDamaged > 0:
+		return fmt.Errorf("%d of %d damaged partition(s) cannot be recovered yet", r.StillDamaged, r.Damaged)
 	case err != nil || r.Failed == 0:
 		return err
 	case c.DryRun:
@@ -93,6 +101,52 @@ func (c ClusterRecoverCmd) write(streams Streams, r client.Recovery) error {
 		fmt.Fprintf(streams.Err, "%d partition(s) recovered\n", r.Offline-r.Failed)
 	}
 	return nil
+}
+
+func (c ClusterRecoverCmd) writeDamage(streams Streams, r client.Recovery) error {
+	var rows [][]any
+	for _, d := range r.Damage {
+		if d.Error != "" {
+			fmt.Fprintf(streams.Err, "%s/%d: %s\n", d.Topic, d.Partition, d.Error)
+		}
+		if d.BackupError != "" {
+			fmt.Fprintf(streams.Err, "%s/%d: the continuous backup may have a copy, but was not read: %s\n", d.Topic, d.Partition, d.BackupError)
+		}
+		loss := "none, repaired from an intact copy"
+		if len(d.Lost) > 0 {
+			loss = "offsets " + describeRanges(d.Lost)
+		} else if d.Error != "" {
+			continue
+		}
+		if len(d.Aborted) > 0 {
+			loss += "; transactions without a marker in offsets " + describeRanges(d.Aborted)
+		}
+		rows = append(rows, []any{d.Topic, d.Partition, list(d.UnreachableNodes), loss})
+	}
+	if len(rows) > 0 {
+		if err := writeTable(streams.Out, "DAMAGED PARTITION DOWN LOSS", rows); err != nil {
+			return err
+		}
+	}
+	if hidden := r.Damaged - len(r.Damage); hidden > 0 {
+		fmt.Fprintf(streams.Err, "%d damaged partition(s) are not listed, because you may not describe their topics\n", hidden)
+	}
+	switch {
+	case r.Damaged == 0:
+	case c.DryRun:
+		fmt.Fprintf(streams.Err, "dry run: %d damaged partition(s) would be recovered\n", r.Damaged-r.StillDamaged)
+	default:
+		fmt.Fprintf(streams.Err, "%d damaged partition(s) recovered\n", r.Damaged-r.StillDamaged)
+	}
+	return nil
+}
+
+func describeRanges(ranges []client.OffsetRange) string {
+	texts := make([]string, len(ranges))
+	for i, r := range ranges {
+		texts[i] = fmt.Sprintf("%d to %d", r.FirstOffset, r.LastOffset)
+	}
+	return strings.Join(texts, ", ")
 }
 
 // describeLoss lists the replicas that are down, and says which acknowledged records an election can lose.

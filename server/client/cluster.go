@@ -24,6 +24,10 @@ type Cluster struct {
 	OfflinePartitions         int `json:"offline_partitions"`
 	UnderReplicatedPartitions int `json:"under_replicated_partitions"`
 
+	// DamagedRanges counts the ranges that no node has repaired. Damage lists those of the topics that the user may describe.
+	DamagedRanges int            `json:"damaged_ranges"`
+	Damage        []DamagedRange `json:"damage,omitempty"`
+
 	// Racks is empty if no node has a rack. UnderSpreadPartitions are in fewer racks than they
 	// could be, and OneRackPartitions are those of them that are in a single rack.
 	Racks                 []Rack `json:"racks,omitempty"`
@@ -36,6 +40,15 @@ type Cluster struct {
 	MaxFormatVersion int `json:"max_format_version,omitempty"`
 
 	Raft Raft `json:"raft"`
+}
+
+// DamagedRange is a range of offsets that a node cannot read from its replica.
+type DamagedRange struct {
+	Node      int32  `json:"node"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	OffsetRange
+	MayHaveMarkers bool `json:"may_have_markers"` // the outcome of transactions may depend on the range
 }
 
 // Rack lists the nodes of one rack, and those of them that vote on the metadata.
@@ -78,6 +91,8 @@ type Node struct {
 	// Health is "healthy", "probation", "slow_disk" or "slow_network", or empty from an older release.
 	Health       string `json:"health,omitempty"`
 	HealthReason string `json:"health_reason,omitempty"` // empty if the node is healthy
+	// VerifiedSince is the time since which the node has written or verified all of its segments, or nil if it is unknown.
+	VerifiedSince *time.Time `json:"verified_since,omitempty"`
 }
 
 // Cluster asks the node what it knows of the cluster.

@@ -19,6 +19,30 @@ type Recovery struct {
 	Failed  int `json:"failed"`
 	// Partitions omits the topics that the user may not describe.
 	Partitions []PartitionRecovery `json:"partitions"`
+	// Damaged counts the partitions that had damaged records, and StillDamaged those of them that keep some.
+	Damaged      int `json:"damaged"`
+	StillDamaged int `json:"still_damaged"`
+	// Damage omits the topics that the user may not describe.
+	Damage []DamageRecovery `json:"damage,omitempty"`
+}
+
+// DamageRecovery is the recovery of one partition with damaged records.
+type DamageRecovery struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Lost has the offsets without an intact copy. Within Aborted, the transactions whose markers are lost are aborted.
+	Lost    []OffsetRange `json:"lost"`
+	Aborted []OffsetRange `json:"aborted"`
+	// UnreachableNodes and BackupError name the sources that were not read, and may have a copy.
+	UnreachableNodes []int32 `json:"unreachable_nodes"`
+	BackupError      string  `json:"backup_error,omitempty"`
+	Error            string  `json:"error,omitempty"` // why the partition stays damaged
+}
+
+// OffsetRange includes both offsets.
+type OffsetRange struct {
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
 }
 
 // PartitionRecovery is the unclean election of one partition.
@@ -49,8 +73,8 @@ type ReplicaLog struct {
 	TruncatedOffsets *int64 `json:"truncated_offsets,omitempty"`
 }
 
-// Recover runs an unclean election for every offline partition, which may lose acknowledged records. A partition
-// that stays offline is not an error, so check Recovery.Failed.
+// Recover runs an unclean election for every offline partition, and sets damaged records aside. Both may lose acknowledged
+// records. A partition that stays offline or damaged is not an error, so check Recovery.Failed and StillDamaged.
 func (c *Client) Recover(ctx context.Context, o RecoveryOptions) (Recovery, error) {
 	return callFor[Recovery](ctx, c, http.MethodPost, Path("cluster", "recovery"), o)
 }

@@ -17,6 +17,7 @@ const (
 	MethodStoreCheck       peer.Method = 112
 	MethodContinuousBackup peer.Method = 113
 	MethodMirrors          peer.Method = 114
+	MethodRepair           peer.Method = 115
 )
 
 // ServeFunc executes another node's request to a service.

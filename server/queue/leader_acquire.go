@@ -176,6 +176,7 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 			p.state.Postpone(it.Offset, p.now+int64(readRetry))
 			break
 		} else if !found {
+			p.countLost(it.Offset, it.Offset+1)
 			p.state.Missing(it.Offset)
 			continue
 		} else if result != deliverRecord || p.outdate(it, next) {

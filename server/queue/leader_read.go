@@ -96,7 +96,7 @@ func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk,
 	}
 	req := server.ReadRequest{Topic: log.topic, Partition: log.index, Offset: offset, MaxBytes: maxBytes}
 	res, err := p.read(req)
-	if errors.Is(err, plog.ErrCorrupt) { // the damage may be in a later batch
+	if errors.Is(err, plog.ErrCorrupt) { // in tiered storage, the damage may be in a later batch
 		req.MaxBytes = 1
 		res, err = p.read(req)
 	}
@@ -253,12 +253,36 @@ func (p *ledPartition) examineChunk(c *chunk, x *examination) (more bool, err er
 			}
 			allDelayed = allDelayed && slot.DeliverAt > p.now
 		}
-		p.state.SkipTo(b.header.NextOffset())
+		p.passBatch(&b.header)
 	}
 	if allDelayed {
 		p.cache.drop(func(cached *chunk) bool { return cached == c })
 	}
 	return true, nil
+}
+
+// passBatch ends the examination of a batch.
+func (p *ledPartition) passBatch(h *record.Header) {
+	if h.Count == 0 || h.Control() {
+		p.countLost(p.state.Next(), h.NextOffset())
+	}
+	p.state.SkipTo(h.NextOffset())
+}
+
+// countLost counts the offsets of a range without records that were lost to damage.
+func (p *ledPartition) countLost(from, to int64) {
+	topic, err := p.l.o.Cluster.Topic(p.topic)
+	if err != nil {
+		return
+	}
+	for losses := p.l.o.Cluster.TopicLimits(topic).Losses; ; {
+		first, next, ok := losses.Overlap(p.id.Index, from, to)
+		if !ok {
+			return
+		}
+		p.state.Lost(first, next)
+		from = next
+	}
 }
 
 // located is a record in a batch of its partition or, if batch is nil, a copy from its dead letter.

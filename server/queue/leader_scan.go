@@ -106,7 +106,7 @@ func (p *ledPartition) filterChunk(c *chunk, x *examination) (more bool, err err
 				return false, err
 			}
 		}
-		p.state.SkipTo(b.header.NextOffset())
+		p.passBatch(&b.header)
 	}
 	return true, nil
 }

@@ -52,16 +52,35 @@ func (r *Replica) deriveFrom(ctx context.Context, d *derived, start int64) error
 	}
 	now := r.latest()
 	var reader record.Reader
-	err = r.log.Scan(ctx, min(max(start, d.saved), end), func(batch []byte, h record.Header) error {
-		d.bytesSince += int64(len(batch))
-		defer r.spillDerived(d)
-		return d.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
-	})
-	if err != nil {
-		return fmt.Errorf("replay from %d: %w", max(start, d.saved), err)
+	for at := min(max(start, d.saved), end); ; {
+		err = r.log.Scan(ctx, at, func(batch []byte, h record.Header) error {
+			at = h.NextOffset()
+			d.bytesSince += int64(len(batch))
+			defer r.spillDerived(d)
+			return d.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
+		})
+		if err == nil {
+			d.st.Replayed(end)
+			return nil
+		}
+		next := r.afterDamage(at, err)
+		if next == at {
+			return fmt.Errorf("replay from %d: %w", max(start, d.saved), err)
+		}
+		at = next
 	}
-	d.st.Replayed(end)
-	return nil
+}
+
+// afterDamage returns the offset at which a replay continues after a read at an offset has failed, or else that offset.
+func (r *Replica) afterDamage(at int64, err error) int64 {
+	if errors.Is(err, plog.ErrCorrupt) && r.opts.Skippable != nil {
+		for _, d := range r.opts.Skippable() {
+			if d.From <= at && at < d.To {
+				return d.To
+			}
+		}
+	}
+	return at
 }
 
 func (r *Replica) loadSnapshot(d *derived, end int64) error {

@@ -88,6 +88,8 @@ type Options struct {
 	Keys *keyindex.Set
 	// OnExpiring, unless nil, must succeed before a mirror or a restore stores a record with an expiry time.
 	OnExpiring func() error
+	// Skippable, unless nil, returns the damaged ranges that the replay of the log may leave out.
+	Skippable func() []plog.Damage
 	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation
 

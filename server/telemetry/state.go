@@ -42,7 +42,20 @@ type State struct {
 	RaftNeedsOneRack     bool // the loss of one of several racks would leave no majority of voters
 	// Health is the state of each node of the cluster, as the API names it.
 	Health map[int32]string
+	// Damage has this node's damaged ranges, and ScrubAge the age of its last complete verification.
+	Damage   []Damage
+	ScrubAge time.Duration
 }
+
+// Damage is a range of offsets, From to To-1, that this node cannot read.
+type Damage struct {
+	Topic     string
+	Partition int32
+	From, To  int64
+}
+
+// maxDamageSeries limits the damaged ranges that have series of their own.
+const maxDamageSeries = 20
 
 // MostHeld bounds the topics that have series of their own: transactions may be open in
 // all of them.
@@ -76,7 +89,7 @@ type StateCollector struct {
 	metrics                []stateMetric
 	lagRecords, lagSeconds *prometheus.Desc
 	heldRecords, heldFor   *prometheus.Desc
-	health                 *prometheus.Desc
+	health, damage         *prometheus.Desc
 }
 
 // NewStateCollector makes a collector over read, which must be quick and safe
@@ -86,6 +99,8 @@ func NewStateCollector(read func() State) *StateCollector {
 		read: read,
 		health: prometheus.NewDesc("chronik_node_health",
 			"1 for the state of each node in the cluster: healthy, slow_disk, slow_network or probation.", []string{"node_id", "state"}, nil),
+		damage: prometheus.NewDesc("chronik_damaged_offsets",
+			"Offsets in a damaged range of this node that has not been repaired, for at most 20 ranges.", []string{"topic", "partition", "offsets"}, nil),
 		lagRecords: prometheus.NewDesc("chronik_replication_lag_records",
 			"A follower's highest lag in offsets, among the partitions that this node leads.",
 			[]string{"follower"}, nil),
@@ -171,6 +186,8 @@ func (c *StateCollector) addRaft() {
 }
 
 func (c *StateCollector) addNode() {
+	c.add("chronik_store_scrub_age_seconds", "Age of the last complete scrub: the node has written or verified all of its segments within this time.",
+		func(s *State) float64 { return s.ScrubAge.Truncate(time.Second).Seconds() })
 	c.add("chronik_store_log_bytes", "Bytes of all logs on this node.",
 		func(s *State) float64 { return float64(s.LogBytes) })
 	c.add("chronik_disk_free_bytes", "Bytes free on the data directory's disk.",
@@ -196,6 +213,7 @@ func (c *StateCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.heldRecords
 	ch <- c.heldFor
 	ch <- c.health
+	ch <- c.damage
 }
 
 // Collect implements prometheus.Collector.
@@ -207,6 +225,10 @@ func (c *StateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for node, state := range s.Health {
 		ch <- prometheus.MustNewConstMetric(c.health, prometheus.GaugeValue, 1, strconv.Itoa(int(node)), state)
+	}
+	for _, d := range s.Damage[:min(len(s.Damage), maxDamageSeries)] {
+		offsets := strconv.FormatInt(d.From, 10) + " to " + strconv.FormatInt(d.To-1, 10)
+		ch <- prometheus.MustNewConstMetric(c.damage, prometheus.GaugeValue, float64(d.To-d.From), d.Topic, strconv.Itoa(int(d.Partition)), offsets)
 	}
 	for _, l := range s.Lags {
 		follower := strconv.Itoa(int(l.Node))

@@ -2,6 +2,7 @@ package plog
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 
@@ -148,12 +149,18 @@ func (l *Log) abortsFrom(offset int64) (list []abortedTxn, next int64, err error
 
 // readAborts reads a segment and returns its abort markers below the given offset.
 func (l *Log) readAborts(view *segment.Segment, below int64) (list []abortedTxn, err error) {
-	_, err = view.Walk(l.s.segFiles, segment.Start(view.Base), func(_ segment.Mark, h *record.Header, b []byte) error {
+	damaged, err := view.Survey(l.s.segFiles, segment.Start(view.Base), func(_ segment.Mark, h *record.Header, b []byte) error {
 		if a, ok := abortedBy(h, b); ok && a.marker < below {
 			list = append(list, a)
 		}
 		return nil
 	})
+	for _, d := range damaged {
+		// Damage may be passed only once Survey has tried to restore it, because it could be a marker with a flipped bit.
+		if _, known := damageAt(view, d.From.Next); !known || damageOf(d).MayHaveMarkers() {
+			return nil, fmt.Errorf("%w: no batch at byte %d", segment.ErrCorrupt, d.From.Pos)
+		}
+	}
 	return list, err
 }
 

@@ -225,16 +225,23 @@ func (l *Log) entry() (e logEntry, ok bool) {
 	return e, l.end.Load() > 0 || l.gen > 0 || l.unusable != nil
 }
 
+// needsSurvey is the segEntry.Scrubbed of a damaged segment. To earlier releases it means that the segment was never scrubbed.
+const needsSurvey = -1
+
 func segmentEntry(seg *segment.Segment) segEntry {
 	index, _ := parseName(baseName(seg.Index.Name))
 	pages := seg.SyncedPages
 	if seg.Synced == seg.End { // the segment is fully synced, so all index pages cover durable batches
 		pages = seg.Index.Pages
 	}
+	scrubbed := seg.Scrubbed
+	if seg.Suspect || len(seg.Damaged) > 0 {
+		scrubbed = needsSurvey
+	}
 	return segEntry{
 		Number: seg.Number, Index: index.number, Base: seg.Base, End: seg.Synced, Pages: pages,
 		Sealed: seg.Sealed && seg.Synced == seg.End, Sparse: seg.Sparse,
-		Tombstones: seg.Tombstones, Cleaned: seg.CleanedAt, Created: seg.Created, Scrubbed: seg.Scrubbed,
+		Tombstones: seg.Tombstones, Cleaned: seg.CleanedAt, Created: seg.Created, Scrubbed: scrubbed,
 		Late: seg.Late, Aborts: seg.Aborts, SourceGaps: seg.SourceGaps, OnlyHoles: seg.OnlyHoles,
 	}
 }

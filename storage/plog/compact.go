@@ -35,6 +35,8 @@ func (s *Store) compactAll(ctx context.Context, now int64) error {
 		if err := l.sealByAge(now); err != nil {
 			return s.failOnWriteError(err)
 		}
+		l.rewriteMu.Lock()
+		defer l.rewriteMu.Unlock()
 		l.compacting.Store(true)
 		defer l.compacting.Store(false)
 		for {
@@ -408,12 +410,16 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 		l.s.trash(old.Name, old.Index.Name)
 	}
 	l.notePurged(w.purged) // raise PurgedOffset before readers can see the new segment
-	l.localPurged.Store(max(l.localPurged.Load(), w.purged))
 	l.rewrites++
 	if w.spared {
 		l.sparedSeg = seg.Number
 	}
 	l.segs = slices.Replace(l.segs, from, to, seg)
+	if w.repair != nil {
+		l.noteRepair(seg, w.repair.from)
+	} else {
+		l.localPurged.Store(max(l.localPurged.Load(), w.purged))
+	}
 	// Drop the in-memory copies of these batches, which still contain the removed records.
 	l.s.releaseTailCost(l.tail.dropBelow(seg.End.Next))
 	return true

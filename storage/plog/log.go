@@ -32,6 +32,8 @@ type Log struct {
 	io    fileLock
 	stale bool // the active segment's file may have discarded bytes past its end; guarded by io
 
+	rewriteMu sync.Mutex // is held by a compaction or a repair of this log; taken before all other locks
+
 	stateMu       sync.Mutex // serializes access to the snapshot files; taken before mu
 	stateDirDirty bool       // snapshots were removed without a directory sync; guarded by stateMu
 

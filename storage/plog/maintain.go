@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,6 +15,8 @@ type maintenance struct {
 
 	throttleMu sync.Mutex // guards debt; held while throttle sleeps
 	debt       time.Duration
+
+	verified atomic.Int64 // see ScrubAge; in Unix milliseconds
 }
 
 // lockAll waits for running maintenance tasks to finish, and blocks new ones until release is called.

@@ -646,8 +646,8 @@ func TestScrub(t *testing.T) {
 		t.Fatalf("got %v, reported %v", err, found)
 	}
 	base := k.l.Segments()[1].Base
-	if _, err := k.l.Read(base, k.l.EndOffset(), 1<<20); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("a read of the damaged segment gives %v", err)
+	if err := k.l.Scan(context.Background(), base, func([]byte, record.Header) error { return nil }); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("a scan of the damaged segment gives %v", err)
 	}
 	if _, err := k.l.Read(0, base, 1<<20); err != nil {
 		t.Fatal(err)

@@ -62,14 +62,14 @@ type Options struct {
 	// MaintenanceRate limits the reads of compaction and scrubbing, in bytes per second.
 	// Default 64 MiB; negative means unlimited.
 	MaintenanceRate int64
-	// ScrubInterval is how often each sealed segment is verified. Default 7 days; negative disables it.
+	// ScrubInterval is how often each segment is verified, unless its retention is short. Default 1 day; negative disables it.
 	ScrubInterval time.Duration
 
 	// Fatal is called once, with the cause, when a write or a sync fails. It must exit the
 	// process, because the disk's contents are unknown.
 	Fatal func(error)
-	// OnCorrupt is called for a log whose durable data is unreadable, and must not block. If
-	// it is set, Open continues with the other logs; otherwise Open fails.
+	// OnCorrupt is called for a log whose durable data is unreadable, and must not block. If it is set, Open continues
+	// with the other logs; otherwise Open fails. A log that is still usable has damage; see Log.Survey.
 	OnCorrupt func(ID, error)
 	Metrics   *Metrics
 
@@ -156,7 +156,7 @@ func (o *Options) sizes() {
 	}
 	o.MaxOpenFiles = cmp.Or(o.MaxOpenFiles, 1024)
 	o.MaintenanceInterval = cmp.Or(o.MaintenanceInterval, 30*time.Second)
-	o.ScrubInterval = cmp.Or(o.ScrubInterval, 7*24*time.Hour)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
 }
 
 // Config is the part of a topic's configuration that applies to its logs. The zero value

@@ -23,6 +23,8 @@ var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 // the reader still advances. They carry the original leader epochs. The result is empty only if the
 // read starts at limit, at the log's end, or in a batch that ends after limit.
 //
+// A read ends before a damaged batch, and fails only if it begins there.
+//
 // The result may be shared and must not be modified. Read can return ErrTrimmed, ErrBeyondEnd,
 // ErrCorrupt or ErrDeleted.
 func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
@@ -69,7 +71,7 @@ func (l *Log) ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, err
 			continue
 		}
 		if err != nil {
-			return nil, l.wrap("read", l.reportCorrupt(&view, err))
+			return nil, l.wrap("read", l.readError(&view, at, err))
 		}
 		if len(b) > 0 {
 			return b, nil

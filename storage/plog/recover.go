@@ -48,6 +48,8 @@ type recoveringLog struct {
 	// In the last commit cycle, this means that a crash interrupted the write. Otherwise the log is corrupt.
 	badExtent      error
 	badExtentCycle uint64
+	unapplied      []journal.Frame // that extent, and the later extents of its cycle
+	tolerant       bool            // the extents are known to be durable, so an unreadable batch is damage
 	applied        []appliedExtent // the directly written ranges that were replayed for the commit cycle appliedCycle
 	appliedCycle   uint64
 }
@@ -90,7 +92,7 @@ func (r *recovery) load(e *logEntry) {
 			Header: l.header(x.Base, x.Number), Name: l.file(x.Base, x.Number, segmentExt),
 			End: x.End, Synced: x.End, Known: x.End, SyncedPages: x.Pages, Named: true, Sealed: x.Sealed, Sparse: x.Sparse,
 			CleanedAt: x.Cleaned, Tombstones: x.Tombstones, Created: x.Created, Scrubbed: x.Scrubbed,
-			Late: x.Late, Aborts: x.Aborts, SourceGaps: x.SourceGaps, OnlyHoles: x.OnlyHoles,
+			Late: x.Late, Aborts: x.Aborts, SourceGaps: x.SourceGaps, OnlyHoles: x.OnlyHoles, Suspect: x.Scrubbed == needsSurvey,
 			Index: segment.Index{Name: l.file(x.Base, x.Index, indexExt), Pages: x.Pages},
 		})
 	}
@@ -176,8 +178,10 @@ func (r *recovery) replay(f *journal.Frame) error {
 		r.remove(l)
 		return nil
 	}
-	if l.badExtent != nil && f.Cycle > l.badExtentCycle && l.broken == nil {
-		l.broken = l.badExtent
+	if l.badExtent != nil && f.Cycle > l.badExtentCycle {
+		if err := r.replayDamaged(l); err != nil {
+			return err
+		}
 	}
 	if l.broken != nil {
 		return nil
@@ -261,6 +265,7 @@ func (r *recovery) replayExtent(l *recoveringLog, f *journal.Frame) error {
 		return corrupt(l.id, "journal", "the frame with LSN %d: %v", f.LSN, err)
 	}
 	if l.badExtent != nil {
+		l.postpone(f)
 		return nil // an earlier direct write of this commit cycle was incomplete, so skip the later ones
 	}
 	r.s.lastFileNumber.Store(max(r.s.lastFileNumber.Load(), x.Number, index))
@@ -279,12 +284,33 @@ func (r *recovery) replayExtent(l *recoveringLog, f *journal.Frame) error {
 		}
 		l.badExtent = corrupt(l.id, l.file(x.Base, x.Number, segmentExt), "%v", err)
 		l.badExtentCycle = f.Cycle
+		l.postpone(f)
 		return nil
 	}
 	if l.appliedCycle != f.Cycle {
 		l.applied, l.appliedCycle = nil, f.Cycle
 	}
 	l.applied = append(l.applied, appliedExtent{seg: seg, from: from})
+	return nil
+}
+
+func (l *recoveringLog) postpone(f *journal.Frame) {
+	l.unapplied = append(l.unapplied, journal.Frame{LSN: f.LSN, Cycle: f.Cycle, Payload: bytes.Clone(f.Payload)})
+}
+
+// replayDamaged applies the extents of l.badExtent once a later cycle proves that they were durable. Their unreadable
+// batches are then damage, which Options.OnCorrupt can have repaired. Any other fault makes the log corrupt.
+func (r *recovery) replayDamaged(l *recoveringLog) error {
+	if frames := l.unapplied; l.broken == nil && r.s.opts.OnCorrupt != nil {
+		l.badExtent, l.unapplied, l.tolerant = nil, nil, true
+		for i := range frames {
+			if err := r.replayExtent(l, &frames[i]); err != nil {
+				return err
+			}
+		}
+		l.tolerant, r.needsCheckpoint = false, true
+	}
+	l.broken = cmp.Or(l.broken, l.badExtent)
 	return nil
 }
 
@@ -336,7 +362,10 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 	}
 	var found epochs
 	var purged int64
-	m, err := extended.Walk(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
+	var differs error
+	m := seg.End
+	damaged, err := extended.Survey(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
+		m = segment.Mark{Pos: at.Pos + int64(len(b)), Next: h.NextOffset(), MaxTs: max(at.MaxTs, h.MaxTimestamp)}
 		found.add(h.LeaderEpoch, at.Next)
 		if h.CompactionGaps() {
 			purged = h.NextOffset()
@@ -344,12 +373,19 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 		_, aborts := abortedBy(h, b)
 		extended.Aborts = extended.Aborts || aborts
 		extended.NoteGaps(at.Pos == segment.HeaderBytes, h.SourceGaps(), h.Count == 0)
-		return l.checkJournaled(at, b)
+		differs = cmp.Or(differs, l.checkJournaled(at, b))
+		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if m != x.To {
+	switch {
+	case err != nil || differs != nil:
+		return cmp.Or(err, differs)
+	case len(damaged) > 0 && l.tolerant:
+		seg.Suspect, extended.OnlyHoles = true, false
+		extended.Aborts = extended.Aborts || slices.ContainsFunc(damaged, func(d segment.Damage) bool { return damageOf(d).MayHaveMarkers() })
+		r.s.reportCorruption(l.id, l.damageError(seg, damaged...))
+	case len(damaged) > 0:
+		return fmt.Errorf("%w: no batch at byte %d", segment.ErrCorrupt, damaged[0].From.Pos)
+	case m != x.To:
 		return fmt.Errorf("%w: the extent ends at %+v, the batches at %+v", segment.ErrCorrupt, x.To, m)
 	}
 	l.notePurged(purged)
@@ -420,8 +456,10 @@ func (r *recovery) dropLeftStates() error {
 
 // finishLog completes the recovery of one log, or marks it as corrupt.
 func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
-	if l.badExtent != nil && l.badExtentCycle != lastCycle && l.broken == nil {
-		l.broken = l.badExtent
+	if l.badExtent != nil && l.badExtentCycle != lastCycle {
+		if err := r.replayDamaged(l); err != nil {
+			return err
+		}
 	}
 	if l.broken == nil {
 		l.dropSegs(min(l.start.Load(), l.end.Load()))

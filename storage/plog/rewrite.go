@@ -19,8 +19,9 @@ type rewriter struct {
 	bytes          int
 	changed        int // number of records removed plus number of batches modified
 	tombstones     bool
-	spared         bool  // expired tombstones were not dropped from the last batch that consumers can read
-	purged         int64 // offset after the last tombstone or marker that was removed
+	spared         bool    // expired tombstones were not dropped from the last batch that consumers can read
+	purged         int64   // offset after the last tombstone or marker that was removed
+	repair         *repair // nil in a compaction
 	reader         record.Reader
 	builders       [record.CodecZstd + 1]*record.Builder
 }
@@ -47,10 +48,16 @@ func (w *rewriter) batch(h *record.Header, b []byte) error {
 	if keep := w.c.cfg.Retention.Milliseconds(); keep > 0 && n.Count > 0 && n.MaxTimestamp < h.MaxTimestamp-keep {
 		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // removing records must not make the batch expire earlier
 	}
-	_, aborts := abortedBy(&n, out)
+	return w.add(&n, out)
+}
+
+// add buffers a batch for the new segment, and takes ownership of it.
+func (w *rewriter) add(h *record.Header, b []byte) error {
+	_, aborts := abortedBy(h, b)
 	w.seg.Aborts = w.seg.Aborts || aborts
-	w.todo = append(w.todo, segment.Batch{B: out, Base: n.BaseOffset, Next: n.NextOffset(), Ts: n.MaxTimestamp})
-	if w.bytes += len(out); w.bytes < flushBytes {
+	w.todo = append(w.todo, segment.Batch{B: b, Base: h.BaseOffset, Next: h.NextOffset(), Ts: h.MaxTimestamp})
+	w.bytes += len(b)
+	if w.bytes < flushBytes {
 		return nil
 	}
 	return w.flush()

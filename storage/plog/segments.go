@@ -252,28 +252,6 @@ func (l *Log) replaceIndex(seg *segment.Segment) error {
 	return nil
 }
 
-// reportCorrupt converts a segment.ErrCorrupt to this package's ErrCorrupt and reports
-// it. It returns other errors unchanged.
-func (l *Log) reportCorrupt(seg *segment.Segment, err error) error {
-	if !errors.Is(err, segment.ErrCorrupt) {
-		return err
-	}
-	err = corrupt(l.id, seg.Name, "%v", err)
-	l.s.reportCorruption(l.id, err)
-	return err
-}
-
-// reportCorruption logs and counts a corruption error, and passes it to Options.OnCorrupt.
-func (s *Store) reportCorruption(id ID, err error) {
-	s.opts.Logger.Error("corruption found", "log", id.String(), "error", err)
-	if s.opts.Metrics.Corrupt != nil {
-		s.opts.Metrics.Corrupt()
-	}
-	if s.opts.OnCorrupt != nil {
-		s.opts.OnCorrupt(id, err)
-	}
-}
-
 // unsyncedSegs returns the segments whose data or directory entry is not durable yet. The caller holds l.mu.
 func (l *Log) unsyncedSegs() []*segment.Segment {
 	var list []*segment.Segment
@@ -442,6 +420,7 @@ func (l *Log) cutSegs(c *cutPoint) {
 		keep = i + 1
 		l.s.trash(c.seg.Index.Name)
 		c.seg.End, c.seg.Index, c.seg.Sealed = c.at, c.index, true
+		c.seg.Damaged = slices.DeleteFunc(slices.Clone(c.seg.Damaged), func(d segment.Damage) bool { return d.To.Pos > c.at.Pos })
 		if c.seg.Known.Pos >= c.at.Pos { // with equal byte positions, the offsets can still differ after compaction
 			c.seg.Known = c.at
 		}

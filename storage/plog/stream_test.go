@@ -98,8 +98,8 @@ func TestStreamReportsCorruption(t *testing.T) {
 	if s := k.l.Stream(2, k.l.EndOffset(), 100_000, false); s != nil {
 		t.Error("another stream, which would end there, too")
 	}
-	if _, err := k.l.Read(2, k.l.EndOffset(), 100_000); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a read says %v", err)
+	if err := k.l.Scan(t.Context(), 2, func([]byte, record.Header) error { return nil }); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("a scan says %v", err)
 	}
 }
 

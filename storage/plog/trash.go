@@ -6,6 +6,8 @@ import (
 	"strings"
 )
 
+const quarantineDir = "quarantine"
+
 // trash schedules files for removal once a checkpoint that does not reference them is durable.
 func (s *Store) trash(names ...string) {
 	s.trashMu.Lock()
@@ -58,7 +60,7 @@ func (s *Store) emptyTrash(names []string) {
 // moveToQuarantine moves the files of a corrupt log to the quarantine directory, which
 // the store never reads. They are kept because they may be the only copy of the records.
 func (s *Store) moveToQuarantine(x logKey) {
-	from, to := s.shard(shardOf(x.id)), path.Join(s.opts.Dir, "quarantine")
+	from, to := s.shard(shardOf(x.id)), path.Join(s.opts.Dir, quarantineDir)
 	infos, err := s.opts.FS.ReadDir(from)
 	if err == nil {
 		err = s.opts.FS.MkdirAll(to)

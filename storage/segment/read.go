@@ -10,7 +10,13 @@ import (
 // Seek returns a mark at or before the batch that holds offset. ErrIndex.
 func (s *Segment) Seek(files *Files, offset int64) (Mark, error) {
 	rel := offset - s.Base
-	return s.seek(files, s.likelyPage(rel), func(e Entry) bool { return int64(e.Offset) <= rel })
+	m, err := s.seek(files, s.likelyPage(rel), func(e Entry) bool { return int64(e.Offset) <= rel })
+	for _, d := range s.Damaged { // the headers there cannot be trusted
+		if d.To.Next <= offset && d.To.Pos > m.Pos {
+			m = d.To
+		}
+	}
+	return m, err
 }
 
 // likelyPage is the page of the index for an offset from the base, if all records have similar sizes.
@@ -101,30 +107,18 @@ func (c *cutter) cut(m Mark, buf []byte) (b []byte, end int64, err error) {
 			buf, start, at = more, 0, 0
 			continue
 		}
-		h, err := record.ParseHeader(buf[at:])
-		if err != nil {
-			return nil, m.Next, fmt.Errorf("%w: no batch at byte %d: %w", ErrCorrupt, m.Pos, err)
-		}
-		if h.BaseOffset != m.Next && !(c.s.Sparse && h.BaseOffset > m.Next) {
-			return nil, m.Next, fmt.Errorf("%w: offset %d at byte %d, expected %d", ErrCorrupt, h.BaseOffset, m.Pos, m.Next)
+		h, err := c.check(m, buf[at:])
+		if err != nil && first {
+			return nil, m.Next, err
+		} else if err != nil { // the next read begins at the damage, and reports it
+			end = m.Next
+			break
 		}
 		next := m.after(&h)
 		wanted := next.Next > c.from
 		if wanted && !first && at+h.Size()-start > c.maxBytes {
 			end = h.BaseOffset
 			break
-		}
-		// A damaged batch may say that it ends before from, or beyond limit: it would
-		// be left out, and nobody told. What is before from is told by the next one's
-		// offset, unless offsets may be left out.
-		if wanted || c.s.Sparse {
-			if err := record.CheckCRC(buf[at : at+h.Size()]); err != nil {
-				return nil, m.Next, fmt.Errorf("%w: the batch at byte %d: %w", ErrCorrupt, m.Pos, err)
-			}
-			if next.Next > c.s.End.Next {
-				return nil, m.Next, fmt.Errorf("%w: the batch at byte %d ends at offset %d, the segment at %d",
-					ErrCorrupt, m.Pos, next.Next, c.s.End.Next)
-			}
 		}
 		if !wanted {
 			m, at = next, at+h.Size()
@@ -138,6 +132,27 @@ func (c *cutter) cut(m Mark, buf []byte) (b []byte, end int64, err error) {
 		first, m, at = false, next, at+h.Size()
 	}
 	return buf[start:at:at], end, nil
+}
+
+// check verifies the batch at m, with which b begins.
+func (c *cutter) check(m Mark, b []byte) (record.Header, error) {
+	h, err := record.ParseHeader(b)
+	switch {
+	case err != nil:
+		return h, fmt.Errorf("%w: no batch at byte %d: %w", ErrCorrupt, m.Pos, err)
+	case h.BaseOffset != m.Next && !(c.s.Sparse && h.BaseOffset > m.Next):
+		return h, fmt.Errorf("%w: offset %d at byte %d, expected %d", ErrCorrupt, h.BaseOffset, m.Pos, m.Next)
+	case h.NextOffset() <= c.from && !c.s.Sparse:
+		// A damaged batch may claim to end before from, and would be skipped. In a dense segment, the next offset reveals that.
+		return h, nil
+	}
+	if err := record.CheckCRC(b[:h.Size()]); err != nil {
+		return h, fmt.Errorf("%w: the batch at byte %d: %w", ErrCorrupt, m.Pos, err)
+	}
+	if h.BaseOffset > c.s.End.Next || h.NextOffset() > c.s.End.Next {
+		return h, fmt.Errorf("%w: the batch at byte %d ends at offset %d, the segment at %d", ErrCorrupt, m.Pos, h.NextOffset(), c.s.End.Next)
+	}
+	return h, nil
 }
 
 // grow reads the whole batch at m, of which have holds the beginning.

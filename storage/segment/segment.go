@@ -42,6 +42,9 @@ type Segment struct {
 	Reserved int64 // byte position up to which disk space is preallocated
 	Index    Index
 	Scrubbed int64 // when the segment's checksums were last verified, in Unix milliseconds
+	// Damaged is the result of the last Survey, and is never modified. Suspect is set if another Survey is needed.
+	Damaged []Damage
+	Suspect bool
 }
 
 // Blank reports whether nothing was ever written to the segment.

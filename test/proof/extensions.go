@@ -231,6 +231,29 @@ func (j *httpBroker) Recover(ctx context.Context, topic string, dryRun bool) ([]
 	return b.Recover(ctx, topic, dryRun)
 }
 
+// damageHandler has the optional methods for damaged records.
+type damageHandler interface {
+	Integrity() server.Integrity
+	RecoverDamage(ctx context.Context, topic string, dryRun bool) []server.DamageRecovery
+}
+
+// Integrity needs no permission, because the API hides the topics that the user may not describe.
+func (j *httpBroker) Integrity() server.Integrity {
+	if b, ok := j.Broker.(damageHandler); ok {
+		return b.Integrity()
+	}
+	return server.Integrity{}
+}
+
+// RecoverDamage is a part of Recover.
+func (j *httpBroker) RecoverDamage(ctx context.Context, topic string, dryRun bool) []server.DamageRecovery {
+	j.touch(ctx, "Broker.Recover", "")
+	if b, ok := j.Broker.(damageHandler); ok {
+		return b.RecoverDamage(ctx, topic, dryRun)
+	}
+	return nil
+}
+
 // spreader has the optional methods of the spread routes.
 type spreader interface {
 	PlanSpread(ctx context.Context) (server.SpreadPlan, error)

@@ -67,7 +67,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 			}
 		}
 		r.refreshSchemas(ps, res.Batches)
-		return res.Batches, nil
+		return r.reportLost(ps, res.Batches), nil
 	}
 }
 

@@ -36,6 +36,7 @@ type Reader struct {
 	progressed             bool
 	gaps                   []Gap
 	onGap                  func()
+	lost                   map[Gap]bool // see reportLost
 
 	// The state of turn.go.
 	resumable                    bool  // the read has a record limit and no filter, so another is likely to continue it
@@ -307,6 +308,7 @@ type Gap struct {
 	Topic          string
 	Partition      int32
 	From, LogStart int64
+	Damaged        bool // the records were lost to damage, and LogStart is only the end of the range
 }
 
 // TakeGaps returns the gaps found since the last call.
@@ -320,7 +322,7 @@ func (r *Reader) OnGap(notify func()) { r.onGap = notify }
 
 func (r *Reader) addGap(ps *partitionState, from int64) {
 	ps.missed = true
-	r.gaps = append(r.gaps, Gap{ps.topic.Name, ps.partition, from, ps.next})
+	r.gaps = append(r.gaps, Gap{Topic: ps.topic.Name, Partition: ps.partition, From: from, LogStart: ps.next})
 	if r.onGap != nil {
 		r.onGap()
 	}

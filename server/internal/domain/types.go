@@ -192,6 +192,8 @@ type TopicLimits struct {
 	WasCompacted bool
 	// Addressed is set if the values of a compacted topic may have been requested by key, or may expire.
 	Addressed bool
+	// Losses are the damaged ranges that were set aside.
+	Losses Losses
 	// Deletes is set if retention may delete old records, whether or not the topic is compacted.
 	Deletes bool
 	// CheckTimes validates the timestamps of a client's records against the broker's clock. Nil accepts all.

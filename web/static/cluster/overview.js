@@ -10,6 +10,7 @@ import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {Backup} from './backup.js';
 import {readCluster} from './context.js';
+import {DamageNotice} from './damage.js';
 import {IncidentCard} from './incidents.js';
 import {MirrorNotices, ReadOnlyNotice} from './mirrors.js';
 import {NoControllerNotice, NodeTable} from './nodes.js';
@@ -36,6 +37,7 @@ export function Overview({query, children}) {
     <${Loaded} load=${load}>${(cluster) => html`
       ${!cluster.controller ? html`<${NoControllerNotice} cluster=${cluster} />`
         : (isDegraded(cluster) || full.length > 0) && html`<${IncidentCard} cluster=${cluster} full=${full} />`}
+      <${DamageNotice} cluster=${cluster} />
       <${ReadOnlyNotice} reason=${cluster.read_only} />
       <${RackNotices} cluster=${cluster} />
       ${rateLoad.data && html`<${MirrorNotices} />`}

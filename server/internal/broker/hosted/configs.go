@@ -45,7 +45,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			MaxBatchRecords: h.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
-			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID),
+			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID), Losses: h.topicMeta.Losses(t.ID),
 			ReadOnly: readOnly, Standby: standby != "", Takeovers: h.topicMeta.Takeovers(t.ID),
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),

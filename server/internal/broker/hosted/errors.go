@@ -6,7 +6,9 @@ import (
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // Explain adds to a partition's error what only the node knows: the leader's address, or why the replica closed.
@@ -24,8 +26,24 @@ func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
 		return fmt.Errorf("%s/%d: %w", e.Topic.Name, p, h.LeaderError(notLeader.Leader))
 	case errors.Is(err, partition.ErrClosed):
 		return h.GoneError(e)
+	case errors.Is(err, plog.ErrCorrupt):
+		return explainDamage(e, e.Partitions[p], err)
 	}
 	return err
+}
+
+// errDamaged is the advice for damage that remains after an attempt to repair it.
+var errDamaged = errors.New("no intact copy was found; run `chronik cluster recover --dry-run`")
+
+// explainDamage makes a request wait, as for an election, while the first attempt to repair local damage runs.
+func explainDamage(e *TopicEntry, p *PartitionEntry, err error) error {
+	switch {
+	case !errors.Is(err, plog.ErrCorrupt), errors.Is(err, storestatus.ErrDamaged), errors.Is(err, errDamaged):
+		return err
+	case p.Repairing.Load():
+		return fmt.Errorf("%s/%d: %w: its damaged log is being repaired", e.Topic.Name, p.Number, domain.ErrNoLeader)
+	}
+	return fmt.Errorf("%w: %w", err, errDamaged)
 }
 
 // LeaderError returns a NotLeaderError with the leader's address, or ErrNoLeader if leader is 0.
@@ -51,6 +69,8 @@ func (h *Replicas) RemoteError(e *TopicEntry, p int32, err error) error {
 		return nil
 	case domain.LeaderMoved(err) && h.cache.TopicByID(e.Topic.ID) == nil:
 		return h.GoneError(e)
+	case errors.Is(err, plog.ErrCorrupt): // the leader has explained it
+		return err
 	case errors.Is(err, forward.ErrUnreachable):
 		return fmt.Errorf("%s/%d: %w: %w", e.Topic.Name, p, domain.ErrNoLeader, err)
 	case errors.Is(err, partition.ErrClosed), errors.Is(err, domain.ErrShuttingDown):

@@ -27,7 +27,7 @@ func (h *Replicas) Open(e *TopicEntry, p *PartitionEntry) (*replica.Replica, err
 	r, err := h.openReplica(e, p)
 	p.mu.Unlock()
 	if err != nil {
-		return nil, fmt.Errorf("open %s/%d: %w", e.Topic.Name, p.Number, err)
+		return nil, explainDamage(e, p, fmt.Errorf("open %s/%d: %w", e.Topic.Name, p.Number, err))
 	}
 	h.applyLatestState(p)
 	return r, nil
@@ -66,6 +66,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
 		Leased: h.nodes.Leased, OnDiscarded: func(records int64) { h.o.Metrics.Discarded.Add(float64(records)) },
 		OnExpiring: func() error { return h.noteExpiring(id.Topic) },
+		Skippable:  func() []plog.Damage { return skippable(p, log) },
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,
 	})
@@ -80,6 +81,15 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	p.replica.Store(r)
 	h.remoteMu.Unlock()
 	return r, nil
+}
+
+// skippable returns the damage that a replica need not replay. It has no copy, and no transaction depends on it.
+func skippable(p *PartitionEntry, log *plog.Log) []plog.Damage {
+	if p.Repairing.Load() {
+		return nil
+	}
+	list, _ := log.Damage()
+	return slices.DeleteFunc(list, func(d plog.Damage) bool { return d.MayHaveMarkers() || d.Header.Transactional() })
 }
 
 func afterFunc(d time.Duration, fn func()) (stop func()) {

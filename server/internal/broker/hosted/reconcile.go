@@ -60,6 +60,11 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 		case meta.EntryChanged:
 			t.waiting = t.waiting || e.Space == spaces.Waiting
 			t.role = t.role || changesRole(e.Space, e.Key)
+			if e.Space == spaces.Losses && !e.Deleted {
+				if id, ok := topicmeta.ParseTopicID(e.Key); ok {
+					t.topics[id] = struct{}{}
+				}
+			}
 			if e.Space == spaces.KeyUses && !e.Deleted {
 				if id, ok := topicmeta.KeyUseTopic(e.Key); ok {
 					t.topics[id] = struct{}{}
@@ -76,7 +81,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 				wake.Signal(h.removals.wake)
 			}
 			for _, change := range e.Changes {
-				t.role = t.role || changesRole(e.Space, change.Key)
+				t.role = t.role || changesRole(e.Space, change.Key) || e.Space == spaces.Losses
 				if e.Space == meta.RemoteSpace {
 					t.remote = append(t.remote, change.Key)
 				}

@@ -258,7 +258,7 @@ func (h *Replicas) propose(op string, cmd meta.Command) error {
 	return h.meta.ProposeAndAwait(ctx, op, cmd)
 }
 
-// Corrupt is the store's callback for a log whose synced data is unreadable. It does not block. If the partition has
+// Corrupt gives up a log that cannot be repaired in place. It does not block. If the partition has
 // other replicas, this one leaves the ISR and is replicated again from the leader. reconcileLogs reports the logs
 // that were already corrupt when the store was opened.
 func (h *Replicas) Corrupt(id plog.ID) {

@@ -202,6 +202,7 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	a.topicMeta.DeleteLayouts(ctx, e.Topic, e.Former)
+	a.topicMeta.DeleteLosses(ctx, e.Topic)
 	a.topicMeta.UnmarkCompacted(ctx, e.Topic)
 	a.topicMeta.DeleteKeyUses(ctx, e.Topic)
 	a.topicMeta.ForgetOrigins(ctx, e.Topic.ID, name)

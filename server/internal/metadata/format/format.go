@@ -133,6 +133,9 @@ const (
 	Standbys Feature = meta.StandbyVersion
 	// StoredLocks are the pages with locks in the delivery state, which an older leader would delete.
 	StoredLocks Feature = 9
+	// Damage is the entries with the nodes' damaged ranges and the topics' lost records. An older node would let readers
+	// pass lost records without a notice.
+	Damage Feature = 9
 	// FixedReplication comes with the FixReplication command.
 	FixedReplication Feature = 9
 	// CopiedStates are delivery states that are written before their queue is defined. An older node could not

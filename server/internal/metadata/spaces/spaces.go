@@ -25,6 +25,8 @@ const (
 	ObjectStore    = "object-store"    // the state of the continuous backup; see package continuous
 	Spread         = "spread"          // the request and the moves of a spread
 	Waiting        = "waiting"         // by node, a JSON list of the partitions that it leads while it waits for other replicas' logs
+	Damage         = "damage"          // by node, its damaged ranges and its progress in scrubbing; see package repair
+	Losses         = "losses"          // by topic id, the damaged ranges that were set aside, as JSON; see domain.Losses
 	Barrier        = "barrier"         // no entries; deleting one is a metadata write that changes nothing
 	Restore        = "restore"         // the entry RestoreKey
 	Fence          = "fence"           // what a standby's planned promotion stores at its source; see package readonly
@@ -146,6 +148,7 @@ var table = []Space{
 	},
 	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied},
 	{Name: MirrorACLs, Format: format.Mirrors, Contents: "mirrors", Restore: Overwrite, Standby: NotCopied},
+	{Name: Losses, Format: format.Damage, Contents: "ranges of lost records", Restore: Overwrite},
 	{Name: GroupConfigs, Format: format.GroupConfigs, Contents: "configs of consumer groups", Restore: Overwrite},
 	{Name: Takeovers, Format: format.Standbys, Contents: "promotions of standbys", Restore: Overwrite},
 	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
@@ -176,6 +179,7 @@ var table = []Space{
 	{Name: SourceSecret, Format: format.Standbys},
 	{Name: StandbyMark, Format: format.Standbys},
 	{Name: Waiting},
+	{Name: Damage, Format: format.Damage},
 	{Name: Barrier},
 	{Name: Restore},
 	{Name: Listeners},

@@ -1,6 +1,9 @@
 package delivery
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // Record is what the state machine needs to know about a record in the log.
 type Record struct {
@@ -137,6 +140,17 @@ func (s *State) Missing(offset int64) {
 	}
 	s.finish(e)
 	s.changed(offset)
+}
+
+// Lost counts the offsets from first to end-1 as expired, because their records were lost to damage. Each must be
+// unexamined, or about to be reported as Missing.
+func (s *State) Lost(first, end int64) {
+	s.countExpired(end - first)
+	s.NoteFailure(fmt.Sprintf("offsets %d to %d were lost to damage", first, end-1))
+	if end > s.next {
+		s.advanceFrontier(end)
+		s.next, s.stalled = end, false
+	}
 }
 
 // Postpone delays a ready record that cannot be read now, so that it does not block the others.
