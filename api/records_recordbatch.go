@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // writeBatches responds with record batches as they are stored, see read.Reader.TakeBatches.
@@ -40,7 +41,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	h["Trailer"] = []string{"Log-Next-Offset"}
 	rn.addMissedHeaders(h, reader.TakeGaps(), false)
 	for delay := time.Duration(0); ; {
-		if errors.Is(err, server.ErrObjectStoreUnavailable) || errors.Is(err, server.ErrObjectDamaged) {
+		if errors.Is(err, server.ErrObjectStoreUnavailable) || errors.Is(err, plog.ErrCorrupt) {
 			batches, err = nil, nil // the page ends here, so that the next request gets the error and its cause
 		}
 		taken, corrupt := reader.TakeBatches(ctx, batches)

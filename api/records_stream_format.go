@@ -101,6 +101,10 @@ func (st *stream) reportGapsInHeaders() {
 	if len(gaps) > 0 && st.Format != response.Value && !st.p.Clamp { // few readers of a file see a header
 		st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "records of %s/%d were deleted before they were read; "+
 			"start again, or accept that with clamp=true", gaps[0].Topic, gaps[0].Partition)
+		if g := gaps[0]; g.Damaged {
+			st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "offsets %d to %d of %s/%d were lost to damage; accept that with clamp=true",
+				g.From, g.LogStart-1, g.Topic, g.Partition)
+		}
 	}
 	st.addMissedHeaders(st.W.Header(), gaps, st.Started)
 	if !st.Started {

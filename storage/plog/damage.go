@@ -142,8 +142,11 @@ func (l *Log) segmentsWhere(selected func(*segment.Segment) bool) (views []segme
 func (l *Log) Survey(ctx context.Context) error {
 	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool { return seg.Suspect })
 	for i := range views {
-		if _, err := l.survey(&views[i], gen, func(int64) error { return context.Cause(ctx) }); err != nil {
+		damaged, err := l.survey(&views[i], gen, func(int64) error { return context.Cause(ctx) })
+		if err != nil {
 			return l.wrap("survey", err)
+		} else if damaged {
+			l.scrubSoon.Store(true)
 		}
 	}
 	if len(views) > 0 { // a restart must not forget the damage
@@ -156,9 +159,8 @@ func (l *Log) Survey(ctx context.Context) error {
 
 // survey verifies a whole segment, and records its damage. It calls pace with the size of each batch.
 func (l *Log) survey(view *segment.Segment, gen uint64, pace func(bytes int64) error) (damaged bool, err error) {
-	start, lastEpoch := l.StartOffset(), l.LastEpoch()
 	found, err := view.Survey(l.s.segFiles, segment.Start(view.Base), func(_ segment.Mark, h *record.Header, _ []byte) error {
-		if h.BaseOffset >= start && (h.LeaderEpoch > lastEpoch || h.LeaderEpoch < -1) { // the CRC does not cover the epoch
+		if epoch := l.EpochAt(h.BaseOffset); epoch >= 0 && h.Count > 0 && h.LeaderEpoch != epoch { // the CRC does not cover it
 			return segment.ErrCorrupt
 		}
 		return pace(int64(h.Size()))

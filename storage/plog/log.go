@@ -26,6 +26,7 @@ type Log struct {
 	purgeLimit  atomic.Int64
 	purgePauses atomic.Int32 // see PausePurge
 	compacting  atomic.Bool
+	scrubSoon   atomic.Bool // a read has found damage, so the next pass verifies the whole log
 
 	// io serializes changes to the log's files: by the background writer, direct writes,
 	// truncation, retention and compaction. It is taken before mu.

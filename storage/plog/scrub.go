@@ -3,6 +3,7 @@ package plog
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -31,7 +32,12 @@ func (s *Store) scrubAll(ctx context.Context, now int64) error {
 		}
 	}
 	defer s.noteVerified()
-	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, now-l.scrubInterval().Milliseconds()) })
+	return s.eachClaimed(ctx, func(l *Log) error {
+		if l.scrubSoon.Swap(false) {
+			return l.scrub(ctx, now, math.MaxInt64)
+		}
+		return l.scrub(ctx, now, now-l.scrubInterval().Milliseconds())
+	})
 }
 
 func (l *Log) journaledBefore(due int64) bool {
@@ -55,8 +61,8 @@ func (s *Store) Scrub(ctx context.Context) error {
 	s.maint.scrubMu.Lock()
 	defer s.maint.scrubMu.Unlock()
 	defer s.noteVerified()
-	now, latest := s.clock.earliest(), s.clock.latest()
-	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, latest+1) })
+	now := s.clock.earliest()
+	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, math.MaxInt64) })
 }
 
 // ScrubAge is the age of the last complete pass: every segment was written or verified within that time.

@@ -57,6 +57,13 @@ func (s *Segment) ReadNext(files *Files, from, limit int64, maxBytes int) (b []b
 
 // ReadInto is ReadNext with a result that is a part of buf, if that is large enough.
 func (s *Segment) ReadInto(buf []byte, files *Files, from, limit int64, maxBytes int) (b []byte, next int64, err error) {
+	for _, d := range s.Damaged { // a batch there may pass its CRC, and still have the wrong offset
+		if d.From.Next <= from && from < d.To.Next {
+			return nil, from, fmt.Errorf("%w: the bytes from %d on are damaged", ErrCorrupt, d.From.Pos)
+		} else if from < d.From.Next {
+			limit = min(limit, d.From.Next)
+		}
+	}
 	m, err := s.Seek(files, from)
 	if err != nil {
 		return nil, from, err
@@ -107,7 +114,7 @@ func (c *cutter) cut(m Mark, buf []byte) (b []byte, end int64, err error) {
 			buf, start, at = more, 0, 0
 			continue
 		}
-		h, err := c.check(m, buf[at:])
+		h, err := c.check(m, buf[at:], first)
 		if err != nil && first {
 			return nil, m.Next, err
 		} else if err != nil { // the next read begins at the damage, and reports it
@@ -134,16 +141,16 @@ func (c *cutter) cut(m Mark, buf []byte) (b []byte, end int64, err error) {
 	return buf[start:at:at], end, nil
 }
 
-// check verifies the batch at m, with which b begins.
-func (c *cutter) check(m Mark, b []byte) (record.Header, error) {
+// check verifies the batch at m, with which b begins. first is set if the read has no batch yet.
+func (c *cutter) check(m Mark, b []byte, first bool) (record.Header, error) {
 	h, err := record.ParseHeader(b)
 	switch {
 	case err != nil:
 		return h, fmt.Errorf("%w: no batch at byte %d: %w", ErrCorrupt, m.Pos, err)
 	case h.BaseOffset != m.Next && !(c.s.Sparse && h.BaseOffset > m.Next):
 		return h, fmt.Errorf("%w: offset %d at byte %d, expected %d", ErrCorrupt, h.BaseOffset, m.Pos, m.Next)
-	case h.NextOffset() <= c.from && !c.s.Sparse:
-		// A damaged batch may claim to end before from, and would be skipped. In a dense segment, the next offset reveals that.
+	case first && h.NextOffset() <= c.from && !c.s.Sparse && m.Pos+int64(h.Size()) < c.s.End.Pos:
+		// A damaged batch may claim to end before from, and would be skipped. In a dense segment, the next batch reveals that.
 		return h, nil
 	}
 	if err := record.CheckCRC(b[:h.Size()]); err != nil {

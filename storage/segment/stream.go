@@ -30,7 +30,7 @@ var headers = sync.Pool{New: func() any { return new([IndexBytes]byte) }}
 // bytes, where many files are in use, since it keeps one for as long as its reader
 // takes, and where something is wrong: ReadNext tells what.
 func (s *Segment) Stream(files *Files, from, limit int64, maxBytes int) *Stream {
-	if s.Sparse || s.SourceGaps || maxBytes < LeastStream || files.busy() {
+	if s.Sparse || s.SourceGaps || len(s.Damaged) > 0 || maxBytes < LeastStream || files.busy() {
 		return nil
 	}
 	m, err := s.Seek(files, from)

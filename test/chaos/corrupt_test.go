@@ -12,8 +12,8 @@ import (
 )
 
 // TestCorruptSegment flips a bit of a replica's sealed segment while its node
-// is down. The replica is found out when it is read, never shown, and copied
-// anew from the others.
+// is down. The replica is found out when it is read, never shown, and repaired
+// from the others.
 func TestCorruptSegment(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -47,7 +47,7 @@ func TestCorruptSegment(t *testing.T) {
 		if _, err := load.page(victim.URL, 0, 0, ""); err != nil {
 			return err
 		}
-		if len(victim.proc.Logged("a corrupt replica is copied anew")) == 0 {
+		if len(victim.proc.Logged(repairedMessage)) == 0 {
 			return fmt.Errorf("node %d has not found the damage", victim.ID)
 		}
 		return nil

@@ -17,9 +17,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
+const repairedMessage = "damaged records were repaired from an intact copy"
+
 // CorruptBytes flips a bit of a stored record while its node is down, and
 // makes the node lead and read the whole partition: the damage must be found
-// before anybody is shown it, and the copy be made anew.
+// and repaired before anybody is shown it.
 func CorruptBytes() Nemesis {
 	return Nemesis{Name: "corrupt bytes", Strike: func(ctx context.Context, s *Scene) error {
 		parts, err := s.Partitions(ctx, s.Members[0], s.Topic)
@@ -50,7 +52,7 @@ func CorruptBytes() Nemesis {
 		l := NewLoad(s.Topic, 0, 0)
 		defer l.client.CloseIdleConnections()
 		return Await(ctx, func() error {
-			if len(victim.proc.Logged("a corrupt replica is copied anew")) > 0 {
+			if len(victim.proc.Logged(repairedMessage)) > 0 {
 				return nil
 			}
 			_, err := l.values(victim.URL, p.Number)

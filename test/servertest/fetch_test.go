@@ -107,7 +107,7 @@ func TestFetchOfDamagedBatch(t *testing.T) {
 		if found.Stream != nil {
 			found.Stream.Close()
 		}
-		return err != nil
+		return err != nil && !errors.Is(err, server.ErrNoLeader) // that lasts while the node searches for a copy
 	})
 	if !errors.Is(err, plog.ErrCorrupt) {
 		t.Error(err)

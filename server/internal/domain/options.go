@@ -69,6 +69,8 @@ type Options struct {
 // Mutation disables safeguards of a broker, to check that tests then fail. The zero value is
 // the production broker, and no flag, variable or file of a node changes it.
 type Mutation struct {
+	// HidesLosses sets damaged records aside without a notice to readers.
+	HidesLosses bool
 	// Unconfirmed lets a leader skip the check that no other leader has been elected.
 	Unconfirmed bool
 	// AcknowledgesWithoutLease lets a leader acknowledge acks=leader and accept appends while it is cut off.

@@ -18,6 +18,8 @@ type Copy struct {
 	Skip int64 `json:"skip,omitempty"`
 	// Damaged is set if the log has any damage.
 	Damaged bool `json:"damaged,omitempty"`
+	// Pending is set if the read has failed, but may succeed once the node has examined its own damage.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // history is what a damaged log knows about its batches without reading them.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server/forward"
@@ -85,6 +86,7 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 			cancel()
 			earlierRelease := errors.Is(err, forward.ErrMalformed)
 			j.healthy[node], j.unreachable[node] = earlierRelease || err == nil && !res.Copy.Damaged, err != nil
+			j.pending = j.pending || res.Copy.Pending
 			if !yield(res.Copy) {
 				return
 			}
@@ -108,7 +110,12 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 func copyOf(log *plog.Log, from int64) (c Copy) {
 	batches, err := log.Read(from, log.EndOffset(), copyBytes)
 	list, suspect := log.Damage()
-	c = Copy{Batches: batches, Compacted: log.CompactedOffset(), Purged: log.PurgedOffset()}
+	c = Copy{Batches: slices.Clone(batches), Compacted: log.CompactedOffset(), Purged: log.PurgedOffset()}
+	_ = addEach(c.Batches, func(b []byte) error { // no CRC covers the epoch in a batch
+		base, _, _ := record.Extent(b)
+		record.Place(b, base, log.EpochAt(max(base, from)))
+		return nil
+	})
 	c.Damaged = suspect || len(list) > 0 || errors.Is(err, plog.ErrCorrupt)
 	if errors.Is(err, plog.ErrTrimmed) {
 		c.Skip = log.StartOffset()
@@ -142,6 +149,7 @@ type response struct {
 	Copy  Copy   `json:"copy,omitzero"`
 	Plan  Plan   `json:"plan,omitzero"`
 	Error string `json:"error,omitempty"`
+	Retry bool   `json:"retry,omitempty"` // the error is errPending
 }
 
 func (s *Service) call(ctx context.Context, node domain.NodeID, req request) (res response, err error) {
@@ -184,7 +192,11 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 		if !ok {
 			return response{Copy: Copy{Damaged: true}}
 		}
-		return response{Copy: copyOf(log, req.From)}
+		_, p, err := s.replicas.Cache().PartitionByID(req.Log)
+		repairing := err == nil && p.Repairing.Load()
+		res.Copy = copyOf(log, req.From)
+		res.Copy.Pending = res.Copy.Batches == nil && (repairing || err == nil && p.Repairing.Load()) // the read itself may find damage
+		return res
 	case onlyRepair, planLoss, acceptLoss:
 		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the copy of a segment may outlast its request
 		defer cancel()
@@ -192,7 +204,7 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 		plan, err := s.attempt(ctx, req.Log, req.Action)
 		s.publish()
 		if err != nil {
-			res.Error = err.Error()
+			res.Error, res.Retry = err.Error(), errors.Is(err, errPending)
 		}
 		res.Plan = plan
 		return res

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -17,6 +19,11 @@ import (
 // Only a partition's leader gives damaged records up. It first stores their offsets in the metadata, and waits until
 // every node has them, so that no reader passes the gap without a notice. It then puts empty batches in their
 // place. Followers with the same damage copy those like any other batch.
+
+// A recovery waits for replicas that are still examining their own damage.
+const pendingTimeout, pendingPause = 15 * time.Second, 100 * time.Millisecond
+
+var errPending = errors.New("another replica is still examining its own damage; retry")
 
 // Plan is what the recovery of a partition gives up. Its JSON form is sent between nodes.
 type Plan struct {
@@ -67,7 +74,11 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	} else if dryRun {
 		req.Action = planLoss
 	}
-	res, err := s.call(ctx, leader, req)
+	var res response
+	retry.Loop(ctx, pendingTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, pendingPause) }, func() (again bool) {
+		res, err = s.call(ctx, leader, req)
+		return res.Retry
+	})
 	if err != nil {
 		return res.Plan, fmt.Errorf("node %d: %w", leader, err)
 	}
@@ -90,6 +101,9 @@ type incomplete struct {
 func (j *job) giveUp(ctx context.Context, list []incomplete, action action) (plan Plan, err error) {
 	if j.part.State().Leader != j.o.Node {
 		return plan, errors.New("the partition's leader has changed; retry")
+	}
+	if j.pending {
+		return plan, errPending
 	}
 	markers, err := j.lostMarkers(ctx, list)
 	if err != nil {
@@ -124,7 +138,11 @@ func (j *job) setAside(ctx context.Context, list []incomplete, markers map[int64
 	}
 	recording, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	index, err := j.topicMeta.AddLosses(recording, j.topic.Topic.ID, j.id.Partition, logStart, slices.Concat(plan.Lost, plan.Aborted))
+	losses := slices.Concat(plan.Lost, plan.Aborted)
+	if j.o.Mutation.HidesLosses {
+		losses = nil
+	}
+	index, err := j.topicMeta.AddLosses(recording, j.topic.Topic.ID, j.id.Partition, logStart, losses)
 	if err == nil {
 		err = j.nodes.AwaitAllNodes(recording, index)
 	}

@@ -180,6 +180,7 @@ type job struct {
 
 	unreachable map[domain.NodeID]bool
 	healthy     map[domain.NodeID]bool // whether a replica that has responded knows of no damage in its log
+	pending     bool                   // a replica has responded with Copy.Pending
 	backupErr   error
 }
 

@@ -20,6 +20,7 @@ type operation struct {
 // operations are the features under test. Compaction and retention need no client.
 func operations() map[string]operation {
 	return map[string]operation{
+		"flip":              {0, nil}, // it runs after the faults, because it may lose acknowledged records
 		"append":            {1, plainAppends},
 		"idempotent":        {1, idempotentAppends},
 		"upload":            {1, uploads},

@@ -165,6 +165,7 @@ func (r *run) execute() {
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()
 	r.verifyDamagedRestore()
+	r.verifyFlips()
 	r.verifyUndoneDeletion()
 	r.verifyDamageIsFound()
 }
