@@ -78,7 +78,7 @@ func (r *run) verifyFlips() {
 		}
 		m.compare("the newest first", m.pages("order=newest"), true)
 		m.compare("a group", m.polls(fmt.Sprint(flipped, round)), true)
-		m.compare("a queue", m.receives(fmt.Sprint(flipped, round)), false)
+		m.compare("a queue", m.receives(fmt.Sprint(flipped, "-queue", round)), false)
 		r.await("no damage is reported", func() error {
 			if damage := r.cluster.node(1).Broker.Integrity().Damage; len(damage) > 0 && len(everywhere) == 0 {
 				return fmt.Errorf("%+v", damage)
