@@ -169,7 +169,7 @@ full-tests:
 full-race:
 	.ci/ahead $(MAKE) race-full
 full-sim:
-	SIM_FROM=$$(date +%s) SIM_TIME=10m $(MAKE) sim
+	SIM_FROM=$$(date +%s) SIM_TIME=5m $(MAKE) sim
 full-model:
 	MODEL_TIME=30m $(MAKE) model
 # By time, the toolchain can fail a target whose last input is still running when the time ends.
@@ -196,9 +196,9 @@ race-full: ## run all of "make test" and "make test-long" under the race detecto
 compat-full: ## run "make compat" including the slow tests
 	$(MAKE) compat COMPAT=full
 
-sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEED=n replays one seed
+sim: ## run the simulator with and without tiered storage for SIM_TIME (12h) each, starting at seed SIM_FROM; SIM_SEED=n replays one seed
 	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
-	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -p 1 -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants|Simulated.*)$$' \
+	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-12h} $(TEST) -p 1 -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants|Simulated.*)$$' \
 	./server/internal/backup/uploader ./test/sim; fi
 
 model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed

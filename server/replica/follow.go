@@ -259,12 +259,11 @@ func (r *Replica) finishRepair(cut func(context.Context) error) error {
 		r.st.SetLogStart(r.log.StartOffset())
 		r.st.Flushed(r.log.FlushedOffset()) // the store does not call Flushed for a log that was reset
 		r.snap.saved, r.snap.bytesSince = d.saved, d.bytesSince
-		if end := r.log.EndOffset(); r.snap.retentionLimit > end {
-			// After an unclean election, the log can be truncated below the high watermark. The records that replace
-			// the lost ones are not committed yet, so lower the offset up to which the log may compact and delete.
-			r.snap.retentionLimit, r.snap.stable = end, min(end, r.snap.stable)
-			r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
-		}
+		// After an unclean election, the log can be truncated below the high watermark. The records that replace the
+		// lost ones are not committed yet, and a transaction that has lost its marker is open again.
+		r.snap.retentionLimit, r.snap.stable = min(r.snap.retentionLimit, r.log.EndOffset()), min(r.snap.stable, r.st.LastStable())
+		r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
+		r.updateRetentionLimit()
 	} else {
 		r.down = fmt.Errorf("%w: the log was truncated, but its state is unknown: %w", partition.ErrClosed, err)
 	}

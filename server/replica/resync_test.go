@@ -124,3 +124,20 @@ func TestNewFollowerDoesNotCompactBeforeItHasTheMarkers(t *testing.T) {
 		t.Errorf("the complete copy may be compacted up to %d, want %d", log.stable, end)
 	}
 }
+
+// An unclean election can remove an abort marker above the offset up to which the log may compact.
+func TestTruncationOfAMarkerHoldsCompactionBack(t *testing.T) {
+	b, log := openCleaned(t, func(o *Options) { o.Node = 2 })
+	b.r.BecomeFollower(3, 1)
+	b.replicate(3, 0, 0, batch(t, 1, func(b *record.Builder) { b.SetProducer(7, 0, 0); b.SetTransactional() }).Batch)
+	b.replicate(3, 0, 1, batch(t, 1, func(*record.Builder) {}).Batch)
+	marker := record.Marker{ProducerID: 7, Stable: 3}
+	b.replicate(3, 3, 2, marker.Batch(1))
+	if err := b.r.SaveSnapshot(t.Context()); err != nil || log.stable != 3 {
+		t.Fatalf("it may compact up to %d, want 3: %v", log.stable, err)
+	}
+	b.r.BecomeFollower(4, 1)
+	if err := b.r.Diverged(t.Context(), 4, partition.EpochEnd{Epoch: 3, End: 2}); err != nil || log.stable != 0 {
+		t.Errorf("it may compact up to %d, although the transaction at offset 0 is open again: %v", log.stable, err)
+	}
+}

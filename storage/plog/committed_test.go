@@ -186,3 +186,55 @@ func TestNoStreamOverEmptyBatches(t *testing.T) {
 		}
 	}
 }
+
+// A truncation voids what the owner has said about the removed offsets, also when the journal replays it.
+// Compaction would otherwise make the records of an open transaction permanent.
+func TestCompactionWaitsForTheOwnerAfterATruncation(t *testing.T) {
+	cfg := Config{SegmentBytes: 1, Compact: true, MinDirtyRatio: 0.01}
+	for name, c := range map[string]struct {
+		aborted, restart bool
+	}{
+		"reused offsets":                       {},
+		"reused offsets, after a restart":      {restart: true},
+		"a lost abort marker":                  {aborted: true},
+		"a lost abort marker, after a restart": {aborted: true, restart: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript(t, 1, cfg)
+			s.write(0, "a")
+			s.write(1, "b")
+			s.end(1, !c.aborted)
+			s.write(0, "c")
+			s.checkpoint()
+			end := int64(1)
+			if c.aborted {
+				end = 2
+			}
+			if err := s.l.Truncate(t.Context(), end); err != nil {
+				t.Fatal(err)
+			}
+			s.f.rewind(end)
+			if c.restart {
+				s.crash(1, cfg)
+			}
+			for range 3 {
+				b := record.NewBuilder(record.CodecNone)
+				b.SetTransactional()
+				b.SetProducer(1, 0, 0)
+				b.Append(s.ms(), []byte("b"), []byte("open"), nil)
+				batch := b.Build(nil)
+				record.Place(batch, s.l.EndOffset(), 0)
+				s.l.Append(batch, mustHeader(batch))
+				s.l.MarkDirty()
+				s.f.wait(t, s.l.EndOffset())
+				s.checkpoint()
+				s.maintain()
+			}
+			s.open[1] = 1
+			s.end(1, false)
+			if got := s.committed(0, 1<<20); len(got) != 1 || got[0] == "" {
+				t.Errorf("read %v, want only offset 0", got)
+			}
+		})
+	}
+}

@@ -282,6 +282,13 @@ func (l *Log) cutTo(to int64, c *cutPoint) {
 	l.recount()
 	l.epochs.cut(end)
 	l.aborts.cut(end)
+	// The records that replace the removed ones are not committed yet. A removed abort marker also reopens
+	// its transaction, and only the owner knows where that began.
+	stable := min(l.stable.Load(), end)
+	if l.hasAborts {
+		stable = 0
+	}
+	l.SetCommitted(min(l.hw.Load(), end), stable)
 }
 
 func (l *Log) resetTo(start int64) {

@@ -2,6 +2,7 @@ package uploader
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
@@ -38,13 +40,18 @@ func simulateTiering(m Mutation, from, seeds uint64) (counts tieringCounts, _ er
 	return counts, nil
 }
 
-// It runs half of SIM_SEEDS. To replay a seed, set only SIM_FROM.
+// It runs half of SIM_SEEDS from SIM_FROM on, and then more seeds until SIM_TIME has passed. To replay a seed, set only SIM_FROM.
 //
 //test:norace
 func TestSimulatedTiering(t *testing.T) {
 	from, _ := strconv.ParseUint(os.Getenv("SIM_FROM"), 10, 64)
 	seeds, _ := strconv.ParseUint(os.Getenv("SIM_SEEDS"), 10, 64)
-	c, err := simulateTiering(Mutation{}, from, max(seeds/2, 2))
+	limit, err := time.ParseDuration(cmp.Or(os.Getenv("SIM_TIME"), "0s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	began, n := time.Now(), max(seeds/2, 2)
+	c, err := simulateTiering(Mutation{}, from, n)
 	if t.Logf("%+v", c); err != nil {
 		t.Fatal(err)
 	}
@@ -57,6 +64,12 @@ func TestSimulatedTiering(t *testing.T) {
 	}
 	if from == 0 && (c.aborted == 0 || seeds >= 100 && min(c.inherited, c.fenced, c.restarts) == 0) {
 		t.Error("the seeds have missed a situation")
+	}
+	for next := from + n; time.Since(began) < limit; next += n {
+		if _, err := simulateTiering(Mutation{}, next, n); err != nil {
+			t.Fatal(err)
+		}
+		fmt.Printf("seeds %d to %d hold with tiered storage\n", from, next+n-1)
 	}
 }
 
@@ -213,5 +226,13 @@ func TestSimulatedRetentionAfterRestart(t *testing.T) {
 		if _, err := simulateTiering(Mutation{}, seed, 1); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// In this seed, a restarted replica is truncated below the high watermark of its checkpoint. Its compaction
+// must not take the open transaction that reuses those offsets for committed.
+func TestSimulatedCompactionAfterUncleanElection(t *testing.T) {
+	if _, err := simulateTiering(Mutation{}, 7000579, 1); err != nil {
+		t.Error(err)
 	}
 }
