@@ -8890,8 +8890,8 @@ components:
           description: What will differ from the source, such as patterns that match nothing and narrowed ACLs.
         topic_count: {type: integer, format: int32}
         stopped_partitions: {type: integer, format: int32}
-        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
-        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.}
         sync:
           type: array
           items: {$ref: '#/components/schemas/MirrorSync'}
@@ -8925,8 +8925,8 @@ components:
         state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
         reason: {$ref: '#/components/schemas/MirrorReason'}
         detail: {type: string, description: Explains the reason of the topic or of its first stopped partition.}
-        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
-        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.}
         skipped_configs:
           type: array
           items: {type: string}
@@ -8945,8 +8945,8 @@ components:
         state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
         reason: {$ref: '#/components/schemas/MirrorReason'}
         detail: {type: string, description: 'Explains the reason, or a failure that is being retried.'}
-        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
-        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.}
         lost:
           type: array
           items: {$ref: '#/components/schemas/MirrorRange'}

@@ -2414,10 +2414,10 @@ type Mirror struct {
 	// Error A failure that is being retried, or why the mirror is paused.
 	Error *string `json:"error,omitempty"`
 
-	// LagRecords The offsets between the local and the source's high watermark.
+	// LagRecords The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.
 	LagRecords int64 `json:"lag_records"`
 
-	// LagSeconds How far the copy is behind the source.
+	// LagSeconds How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.
 	LagSeconds float64 `json:"lag_seconds"`
 	Name       string  `json:"name"`
 
@@ -2452,10 +2452,10 @@ type MirrorPartition struct {
 	// Detail Explains the reason, or a failure that is being retried.
 	Detail *string `json:"detail,omitempty"`
 
-	// LagRecords The offsets between the local and the source's high watermark.
+	// LagRecords The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.
 	LagRecords int64 `json:"lag_records"`
 
-	// LagSeconds How far the copy is behind the source.
+	// LagSeconds How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.
 	LagSeconds float64 `json:"lag_seconds"`
 
 	// LocalEnd The local high watermark, or -1 if it is unknown.
@@ -2686,10 +2686,10 @@ type MirrorTopic struct {
 	// Detail Explains the reason of the topic or of its first stopped partition.
 	Detail *string `json:"detail,omitempty"`
 
-	// LagRecords The offsets between the local and the source's high watermark.
+	// LagRecords The offsets between the local and the source's high watermark. It is -1 instead of 0 while a part is unknown.
 	LagRecords int64 `json:"lag_records"`
 
-	// LagSeconds How far the copy is behind the source.
+	// LagSeconds How far the copy is behind the source. It is -1 instead of 0 while a part is unknown.
 	LagSeconds float64           `json:"lag_seconds"`
 	Name       string            `json:"name"`
 	Partitions []MirrorPartition `json:"partitions"`

@@ -31,6 +31,7 @@ func TestMirroringFromKafka(t *testing.T) {
 
 	t.Run("migration", func(t *testing.T) { testMigration(t, source, target, groups, serializers) })
 	t.Run("deleted records", func(t *testing.T) { testDeletedRecords(t, source, target) })
+	t.Run("share groups", func(t *testing.T) { testShareGroupMigration(t, source.brokers, target) })
 	t.Run("security", func(t *testing.T) { testSourceSecurity(t, source, bin) })
 	if full {
 		t.Run("changed segments", func(t *testing.T) { testChangedSegments(t, source, target) })

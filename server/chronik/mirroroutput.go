@@ -56,7 +56,7 @@ func writeMirrors(w io.Writer, mirrors []client.Mirror) error {
 			failure = cmp.Or(failure, s.Error)
 		}
 		rows = append(rows, []any{
-			m.Name, m.State, m.TopicCount, m.StoppedPartitions, m.LagRecords, lagTime(m.LagSeconds), strings.Join(m.Settings.Source, ","), failure,
+			m.Name, m.State, m.TopicCount, m.StoppedPartitions, lagRecords(m.LagRecords), lagTime(m.LagSeconds), strings.Join(m.Settings.Source, ","), failure,
 		})
 	}
 	return writeTable(w, "MIRROR STATE TOPICS STOPPED LAG BEHIND SOURCE ERROR", printableRows(rows))
@@ -69,7 +69,11 @@ func writeMirror(out io.Writer, m *client.Mirror) error {
 	w.field("state", m.State)
 	w.field("error", m.Error)
 	w.field("warning", m.Warnings...)
-	w.field("lag", fmt.Sprintf("%d offset(s), %v", m.LagRecords, lagTime(m.LagSeconds)))
+	if m.LagRecords < 0 {
+		w.field("lag", "unknown")
+	} else {
+		w.field("lag", fmt.Sprintf("%d offset(s), %v", m.LagRecords, lagTime(m.LagSeconds)))
+	}
 	w.field("stopped partitions", strconv.Itoa(m.StoppedPartitions))
 	w.field("source cluster", m.SourceClusterID)
 	if m.Settings.Standby {
@@ -91,7 +95,7 @@ func writeMirror(out io.Writer, m *client.Mirror) error {
 	withConfig := map[string][]string{} // most topics skip the same configs
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		topics = append(topics, []any{t.Name, t.State, len(t.Partitions), t.LagRecords, lagTime(t.LagSeconds), explain(t.Reason, t.Detail)})
+		topics = append(topics, []any{t.Name, t.State, len(t.Partitions), lagRecords(t.LagRecords), lagTime(t.LagSeconds), explain(t.Reason, t.Detail)})
 		for _, c := range t.SkippedConfigs {
 			if withConfig[c] == nil {
 				configs = append(configs, c)
@@ -235,7 +239,17 @@ func knownOffset(offset int64) string {
 	return strconv.FormatInt(offset, 10)
 }
 
-func lagTime(seconds float64) time.Duration {
+func lagRecords(records int64) any {
+	if records < 0 {
+		return "unknown"
+	}
+	return records
+}
+
+func lagTime(seconds float64) any {
+	if seconds < 0 {
+		return "unknown"
+	}
 	return time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond)
 }
 

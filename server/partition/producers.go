@@ -261,6 +261,9 @@ type ActiveProducer struct {
 	// timestamp in its last batch, in Unix milliseconds.
 	LastSequence  int32
 	LastTimestamp int64
+	// LastBatchOffset and LastBatchCount are the first offset and the number of records of that batch, or 0.
+	LastBatchOffset int64
+	LastBatchCount  int32
 	// Transaction is the first offset of the producer's open transaction, or NoOffset.
 	// CoordinatorEpoch is the coordinator epoch of its last transaction marker, or -1.
 	Transaction      int64
@@ -281,6 +284,7 @@ func (s *State) ActiveProducers(now int64) []ActiveProducer {
 		if p.n > 0 {
 			b := p.newest()
 			a.LastSequence, a.LastTimestamp = nextSequence(b.seq, b.count-1), b.timestamp
+			a.LastBatchOffset, a.LastBatchCount = b.base, b.count
 		}
 		if p.transactional() {
 			a.CoordinatorEpoch = p.markerNumber.Epoch

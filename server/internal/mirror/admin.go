@@ -66,7 +66,12 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 	if err != nil {
 		return mirrorspec.Status{}, false, err
 	}
-	clusterID, err := s.checkSource(ctx, &settings)
+	var known source.Known
+	if m := s.catalog.Load().Mirrors[name]; m != nil && slices.Equal(m.Settings.Source, settings.Source) {
+		known = knownSource(m)
+	}
+	there, err := s.checkSource(ctx, &settings, known)
+	clusterID := there.ClusterID
 	if err == nil && s.catalog.Load().Mirrors[name] == nil {
 		err = s.reserveProducerIDs(server.IgnoreWrites(ctx), 0)
 	}
@@ -94,7 +99,8 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 		if !mirrorspec.Covers(m.Settings.Groups, settings.Groups) {
 			m.LastSync.Groups = time.Time{}
 		}
-		m.Settings, m.SourceClusterID = settings, clusterID
+		m.Settings, m.SourceClusterID, m.SourceBrokers = settings, clusterID, nil
+		m.SourceBrokers = s.brokersAfter(m, &there)
 		m.WideACLs = m.WideACLs || settings.ACLs && s.meta.Allows(format.PartialPromotions)
 		m.Revision++
 		return nil
@@ -155,8 +161,8 @@ func (s *Service) prepare(c *mirrors.Catalog, name string, requested mirrorspec.
 	return settings, nil
 }
 
-// checkSource tests the addresses and the logins, and returns the source's cluster id.
-func (s *Service) checkSource(ctx context.Context, settings *mirrorspec.Settings) (clusterID string, err error) {
+// checkSource tests the addresses and the logins, and describes the source.
+func (s *Service) checkSource(ctx context.Context, settings *mirrorspec.Settings, known source.Known) (m source.Metadata, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	addresses := settings.Source
@@ -166,38 +172,38 @@ func (s *Service) checkSource(ctx context.Context, settings *mirrorspec.Settings
 		}
 	}
 	if err := s.checkAllowed(ctx, addresses); err != nil {
-		return "", mirrorspec.Invalidf("%v", err)
+		return m, mirrorspec.Invalidf("%v", err)
 	}
-	client, err := source.Connect(settings, s.dialer.Dial)
+	client, err := source.Connect(settings, known, s.dialer.Dial)
 	if err != nil {
-		return "", err
+		return m, err
 	}
 	defer client.Close()
-	m, err := client.Describe(ctx, []string{})
+	m, err = client.Describe(ctx, []string{})
 	if err != nil {
-		return "", unavailable(settings, err)
+		return m, unavailable(settings, err)
 	}
 	if m.ClusterID == s.o.Broker.Cluster().ClusterID {
-		return "", mirrorspec.Invalidf("the source is this cluster")
+		return m, mirrorspec.Invalidf("the source is this cluster")
 	}
 	if err := s.checkAllowed(ctx, m.Brokers); err != nil {
-		return "", mirrorspec.Invalidf("the source advertises a broker that cannot be used: %v", err)
+		return m, mirrorspec.Invalidf("the source advertises a broker that cannot be used: %v", err)
 	}
 	if settings.Standby {
-		return m.ClusterID, s.checkStandbySource(ctx, client, settings)
+		return m, s.checkStandbySource(ctx, client, settings)
 	}
 	if settings.Schemas == "" {
-		return m.ClusterID, nil
+		return m, nil
 	}
 	registry, err := s.registry(settings)
 	if err != nil {
-		return "", err
+		return m, err
 	}
 	defer registry.Client.CloseIdleConnections()
 	if err := schemasync.Check(ctx, registry); err != nil {
-		return "", errorf(mirrorspec.ErrSourceUnavailable, "the schema registry: %v", err)
+		return m, errorf(mirrorspec.ErrSourceUnavailable, "the schema registry: %v", err)
 	}
-	return m.ClusterID, nil
+	return m, nil
 }
 
 // checkAllowed accepts a listed name that does not resolve now, because each connection is checked again.

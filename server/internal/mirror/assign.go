@@ -125,7 +125,7 @@ func (s *Service) assignMirror(m *mirrors.Mirror, l *localMirror) (complete bool
 		l.closeCopier()
 	}
 	if changed {
-		l.settings, l.connect = m.Settings, s.connector(&m.Settings)
+		l.settings, l.connect = m.Settings, s.connector(m)
 	}
 	l.verifying.SetRate(throttleShare(m.Settings.Throttle, linkedHere, linked))
 	if len(assigned) > 0 && l.copier == nil {
@@ -143,12 +143,15 @@ func throttleShare(throttle int64, led, all int) int64 {
 }
 
 // connector lets the copier and all verifications share a login, so that they do not each request a token.
-func (s *Service) connector(settings *mirrorspec.Settings) func(...kgo.Opt) (*source.Client, error) {
-	c, err := source.NewConnector(settings, s.dialer.Dial)
+func (s *Service) connector(m *mirrors.Mirror) func(...kgo.Opt) (*source.Client, error) {
+	c, err := source.NewConnector(&m.Settings, s.dialer.Dial)
 	if err != nil {
 		return func(...kgo.Opt) (*source.Client, error) { return nil, err }
 	}
-	return c.Connect
+	name := m.Name
+	return func(opts ...kgo.Opt) (*source.Client, error) {
+		return c.Connect(knownSource(s.catalog.Load().Mirrors[name]), opts...)
+	}
 }
 
 func (s *Service) startCopier(m *mirrors.Mirror, l *localMirror) (*copier.Copier, error) {

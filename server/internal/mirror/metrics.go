@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,7 +29,7 @@ func newCollector(s *Service) *collector {
 	}
 	return &collector{
 		s:          s,
-		lagRecords: desc("lag_records", "Offsets below the source's high watermark that are not copied, in the partitions that this node leads.", "topic"),
+		lagRecords: desc("lag_records", "Offsets below the source's high watermark that are not copied, in the partitions that this node leads. It is NaN until the source has responded.", "topic"),
 		lagSeconds: desc("lag_seconds", "Time since the slowest partition that this node leads had all records of the source.", "topic"),
 		stopped:    desc("stopped_partitions", "Partitions that the mirror cannot continue. Only the controller reports it.", "reason"),
 		skipped:    desc("skipped_offsets", "Offsets in the ranges that the source deleted before they were copied. Only the controller reports it."),
@@ -48,18 +49,27 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{m.Name}, labels...)...)
 		}
-		records, seconds := map[string]int64{}, map[string]float64{}
+		lags := map[string]lag{}
 		for _, p := range c.s.reportPartitions(m.ID) {
-			records[p.Topic], seconds[p.Topic] = records[p.Topic]+p.Lag(), max(seconds[p.Topic], p.LagSeconds)
+			lags[p.Topic] = lags[p.Topic].plus(lagOf(p))
 		}
-		for topic := range records {
-			gauge(c.lagRecords, float64(records[topic]), topic)
-			gauge(c.lagSeconds, seconds[topic], topic)
+		for topic, l := range lags {
+			records, seconds := l.shown()
+			gauge(c.lagRecords, lagValue(float64(records)), topic)
+			gauge(c.lagSeconds, lagValue(seconds), topic)
 		}
 		if report := c.s.reportSync(m.ID); report != nil {
 			c.collectOnController(m, report, gauge)
 		}
 	}
+}
+
+// lagValue keeps a sum of series from hiding an unknown lag.
+func lagValue(shown float64) float64 {
+	if shown == unknownLag {
+		return math.NaN()
+	}
+	return shown
 }
 
 func (c *collector) collectOnController(m *mirrors.Mirror, report *syncReport, gauge func(*prometheus.Desc, float64, ...string)) {

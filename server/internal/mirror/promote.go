@@ -41,8 +41,8 @@ func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.Promo
 		return s.dryRun(ctx, c, m, topics, req)
 	}
 	if !req.Force && len(topics) > 0 && !m.Promotion.Running() && len(s.obstacles(m, topics)) == 0 {
-		if err := s.checkReachable(ctx, m); err != nil {
-			return mirrorspec.Promotion{}, fmt.Errorf("%w; if it is lost, promote by force", err)
+		if silent, err := s.checkReachable(ctx, m); err != nil {
+			return mirrorspec.Promotion{}, adviseForce(err, silent)
 		}
 	}
 	err = s.catalog.Update(ctx, func(c *mirrors.Catalog) error {
@@ -176,6 +176,11 @@ func (s *Service) observe(ctx context.Context, client *source.Client, m *mirrors
 		} else if o.commits, err = offsetsync.Commits(ctx, client.Client, m.Settings.MatchesGroup, topics); err != nil {
 			o.busy, o.commits = append(o.busy, err.Error()), nil
 		}
+		if groups, err := offsetsync.ActiveShareGroups(ctx, client.Client, m.Settings.MatchesGroup, topics); err != nil {
+			o.busy = append(o.busy, err.Error())
+		} else if len(groups) > 0 {
+			o.busy = append(o.busy, "share groups have members at the source: "+listed(groups))
+		}
 	}
 	o.reports = s.gather(ctx, s.catalog.Load(), m)
 	for _, p := range sortedPartitions(offsets) {
@@ -270,10 +275,10 @@ func (s *Service) dryRun(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mir
 		p.Blockers = []string{noTopics}
 	} else if !req.Force && len(topics) > 0 {
 		if p.Blockers = shortened(s.obstacles(m, topics)); len(p.Blockers) == 0 {
-			if err := s.checkReachable(ctx, m); err != nil {
+			if _, err := s.checkReachable(ctx, m); err != nil {
 				return p, err
 			}
-			client, err := source.Connect(&m.Settings, s.dialer.Dial)
+			client, err := source.Connect(&m.Settings, knownSource(m), s.dialer.Dial)
 			if err != nil {
 				return p, err
 			}

@@ -29,6 +29,9 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *mirrors.Mirror, topics []st
 			warnings = append(warnings, lastCopied("group offsets", sync.last().Groups)+
 				"; consumers read later records again, and those of a group without copied offsets may skip records")
 		}
+		if failure := sync.Kinds[mirrorspec.SyncGroups].Error; failure != "" {
+			warnings = append(warnings, "the last copy of the groups has failed: "+failure)
+		}
 		if m.Settings.ACLs {
 			warnings = append(warnings, lastCopied("ACLs", sync.last().ACLs)+"; later changes are missing")
 		}

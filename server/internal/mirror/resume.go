@@ -278,7 +278,7 @@ func (r *resumer) connect(m *mirrors.Mirror, dial source.Dial) (*source.Client, 
 		return nil, errSuperseded
 	}
 	if r.client == nil || m.Revision > r.revision {
-		client, err := source.Connect(&m.Settings, dial)
+		client, err := source.Connect(&m.Settings, knownSource(m), dial)
 		if err != nil {
 			return nil, err
 		}

@@ -61,7 +61,10 @@ func (c *sourceCopy) merge(m *feed.Metadata) {
 		c.sourceTopics = m.Topics
 	}
 	c.staleTopics = c.staleTopics || m.Topics != nil || !maps.Equal(c.configs, m.Configs)
-	c.cursor, c.secret, c.configs = m.Next, m.Secret, m.Configs
+	c.cursor, c.configs = m.Next, m.Configs
+	if m.Secret != nil {
+		c.secret = m.Secret
+	}
 	for name, space := range m.Spaces {
 		if spaces.Of(name).Copied() {
 			c.spaces[name], c.staleSpaces[name] = space.Apply(c.spaces[name]), true

@@ -38,7 +38,7 @@ func (s *Service) previewSwitch(ctx context.Context, m *mirrors.Mirror, topics [
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	client, err := source.Connect(&m.Settings, s.dialer.Dial)
+	client, err := source.Connect(&m.Settings, knownSource(m), s.dialer.Dial)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -41,18 +41,20 @@ func (s *Service) List(ctx context.Context, prefix string) ([]mirrorspec.Status,
 
 func (s *Service) status(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mirror) mirrorspec.Status {
 	all := s.gather(ctx, c, m)
+	sync := cmp.Or(all.sync, new(newSyncState(m).report(m)))
+	total := lag{unknown: mayLackTopics(m, sync)}
 	status := mirrorspec.Status{
 		Name: m.Name, State: m.State(), Settings: m.Settings.Redacted(), CreatedAt: m.CreatedAt, SourceClusterID: m.SourceClusterID,
-		Sync: cmp.Or(all.sync, new(newSyncState(m).report(m))).of(m), Promotion: promotionOf(m), SetAside: m.Standby.SetAside,
+		Sync: sync.of(m), Promotion: promotionOf(m), SetAside: m.Standby.SetAside,
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
 		if t := m.Topics[name]; t.Linked() && !t.Promoted && s.localTopic(t) == nil {
 			continue // it was deleted here
 		}
-		topic := s.topicStatus(m, name, all)
-		status.Topics = append(status.Topics, topic)
-		status.LagRecords, status.LagSeconds = status.LagRecords+topic.LagRecords, max(status.LagSeconds, topic.LagSeconds)
+		topic, behind := s.topicStatus(m, name, all)
+		status.Topics, total = append(status.Topics, topic), total.plus(behind)
 	}
+	status.LagRecords, status.LagSeconds = total.shown()
 	for _, n := range stoppedPartitions(m) {
 		status.StoppedPartitions += n
 	}
@@ -81,8 +83,9 @@ func (s *Service) status(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mir
 	return status
 }
 
-func (s *Service) topicStatus(m *mirrors.Mirror, name string, all reports) mirrorspec.TopicStatus {
+func (s *Service) topicStatus(m *mirrors.Mirror, name string, all reports) (mirrorspec.TopicStatus, lag) {
 	t := m.Topics[name]
+	total := lag{unknown: !t.Linked() && !t.Promoted && (m.Settings.Standby || t.Stop.Reason == "")}
 	topic := mirrorspec.TopicStatus{
 		Name: name, State: m.StateOf(t), Reason: t.Stop.Reason, Detail: t.Stop.Detail, SkippedConfigs: t.SkippedConfigs, Partitions: []mirrorspec.PartitionStatus{},
 	}
@@ -98,7 +101,8 @@ func (s *Service) topicStatus(m *mirrors.Mirror, name string, all reports) mirro
 			continue
 		}
 		r := s.position(all, t, id)
-		p.Position, p.LagRecords, p.LagSeconds, p.NeedsVerify = r.Position, r.Lag(), r.LagSeconds, state.UnverifiedTo > 0
+		p.Position, p.NeedsVerify = r.Position, state.UnverifiedTo > 0
+		p.LagRecords, p.LagSeconds = lagOf(r).shown()
 		if stop := cmp.Or(t.Stop, state.Stop); stop.Reason != "" {
 			p.State, p.Reason, p.Detail = mirrorspec.Stopped, stop.Reason, m.Explain(stop)
 			if topic.Reason == "" {
@@ -108,10 +112,10 @@ func (s *Service) topicStatus(m *mirrors.Mirror, name string, all reports) mirro
 			p.Detail = r.Error
 			topic.Detail = cmp.Or(topic.Detail, p.Detail)
 		}
-		topic.LagRecords, topic.LagSeconds = topic.LagRecords+p.LagRecords, max(topic.LagSeconds, p.LagSeconds)
-		topic.Partitions = append(topic.Partitions, p)
+		topic.Partitions, total = append(topic.Partitions, p), total.plus(lagOf(r))
 	}
-	return topic
+	topic.LagRecords, topic.LagSeconds = total.shown()
+	return topic, total
 }
 
 // stoppedPartitions counts them by reason.
@@ -128,4 +132,41 @@ func stoppedPartitions(m *mirrors.Mirror) map[string]int {
 		}
 	}
 	return counts
+}
+
+// unknownLag stands for a lag that would otherwise look like none.
+const unknownLag = -1
+
+// lag is how far a partition, a topic or a mirror is behind. If a part is unknown, the numbers are lower bounds.
+type lag struct {
+	records int64
+	seconds float64
+	unknown bool
+}
+
+func lagOf(r partitionReport) lag {
+	return lag{r.Lag(), r.LagSeconds, r.LocalEnd < 0 || r.SourceEnd < 0}
+}
+
+func (l lag) plus(other lag) lag {
+	return lag{l.records + other.records, max(l.seconds, other.seconds), l.unknown || other.unknown}
+}
+
+// shown returns 0 only if every part is known.
+func (l lag) shown() (records int64, seconds float64) {
+	if l.unknown {
+		return cmp.Or(l.records, unknownLag), cmp.Or(l.seconds, unknownLag)
+	}
+	return l.records, l.seconds
+}
+
+// mayLackTopics reports whether the source can have topics that are not in the mirror's lag, because the first copy is incomplete.
+func mayLackTopics(m *mirrors.Mirror, sync *syncReport) bool {
+	switch {
+	case m.Promoted:
+		return false
+	case m.Settings.Standby:
+		return m.Standby.Adopting || sync.Kinds[mirrorspec.SyncMetadata].SyncedAt.IsZero()
+	}
+	return len(m.Topics) == 0 && sync.Kinds[mirrorspec.SyncTopics].SyncedAt.IsZero()
 }

@@ -338,10 +338,10 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 			err = errors.New(why)
 		}
 	}
-	return synced{
-		count: result.Copied, skipped: slices.Concat(result.Skipped, result.Omitted), warnings: unmatched("group", m.Settings.Groups, result.Matched),
-		partial: len(result.Omitted) > 0,
-	}, err
+	all := synced{count: result.Copied, skipped: slices.Concat(result.Skipped, result.Omitted), partial: len(result.Omitted) > 0}
+	shares, shareErr := r.syncShareGroups(ctx, m, topics, final != nil, &all)
+	all.warnings = append(all.warnings, unmatched("group", m.Settings.Groups, append(result.Matched, shares...))...)
+	return all, cmp.Or(err, shareErr)
 }
 
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.

@@ -38,7 +38,7 @@ func (s *Service) Verify(ctx context.Context, name string, patterns []string, em
 	}
 	topics, err := selectTopics(m, patterns)
 	if err == nil {
-		err = s.checkReachable(ctx, m)
+		_, err = s.checkReachable(ctx, m)
 	}
 	if err != nil {
 		return err
@@ -61,20 +61,6 @@ func (s *Service) Verify(ctx context.Context, name string, patterns []string, em
 	}
 	canceled := context.Cause(ctx) // Wait cancels it
 	return cmp.Or(g.Wait(), canceled)
-}
-
-func (s *Service) checkReachable(ctx context.Context, m *mirrors.Mirror) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	client, err := source.Connect(&m.Settings, s.dialer.Dial)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if _, err := client.Describe(ctx, []string{}); err != nil {
-		return unavailable(&m.Settings, err)
-	}
-	return nil
 }
 
 // verifyRequest starts the comparison of a partition, or polls it.

@@ -98,6 +98,11 @@
   changes:
     - "api: Deps.CheckSuccessStatus: new exported name"
 
+- reason: The source of a standby reads the last batches of its producers through package replica.
+  changes:
+    - "server/partition: ActiveProducer.LastBatchCount: new exported name"
+    - "server/partition: ActiveProducer.LastBatchOffset: new exported name"
+
 - reason: A flag is a field of the configuration.
   changes:
     - "server/config: Topics.GroupOffsetRetention: new exported name"

@@ -9,7 +9,7 @@ import {useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 import {Commands} from './commands.js';
 import {Promotion} from './promotion.js';
-import {lagTime, Status, Texts} from './status.js';
+import {lagRecords, lagTime, Status, Texts} from './status.js';
 import {MirroredTopic, Topics} from './topics.js';
 
 // pollMs grows with the number of partitions, because each response has all of them.
@@ -56,7 +56,7 @@ function Tiles(/** @type {{mirror: API.Mirror}} */ {mirror}) {
     ['State', mirror.state, mirror.state === 'paused' ? 'warn' : ''],
     ['Topics', count(mirror.topic_count), ''],
     ['Stopped partitions', count(mirror.stopped_partitions), mirror.stopped_partitions ? 'bad' : ''],
-    ['Lag, in records', promoted ? '–' : count(mirror.lag_records), ''],
+    ['Lag, in records', promoted ? '–' : lagRecords(mirror.lag_records), ''],
     ['Behind', promoted ? '–' : lagTime(mirror.lag_seconds), ''],
   ];
   return html`<dl class="tiles">${tiles.map(([name, value, severity]) => html`

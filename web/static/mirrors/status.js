@@ -22,7 +22,13 @@ export function Status(/** @type {{of: State}} */ {of}) {
 }
 
 // lagTime formats lag_seconds.
-export const lagTime = (/** @type {number} */ seconds) => (seconds < 1 ? '0 s' : duration(seconds));
+export const lagTime = (/** @type {number} */ seconds) => {
+  if (seconds < 0) return 'unknown';
+  return seconds < 1 ? '0 s' : duration(seconds);
+};
+
+// lagRecords formats lag_records.
+export const lagRecords = (/** @type {number} */ records) => (records < 0 ? 'unknown' : count(records));
 
 // lagColumns are the headings of LagCells.
 export const lagColumns = ['#Lag', '#Behind'];
@@ -31,7 +37,7 @@ export const lagColumns = ['#Lag', '#Behind'];
 export function LagCells(/** @type {{of: API.MirrorLag}} */ {of}) {
   const promoted = of.state === 'promoted';
   return html`
-    <td class="number" data-of="Lag">${promoted ? '–' : count(of.lag_records)}</td>
+    <td class="number" data-of="Lag">${promoted ? '–' : lagRecords(of.lag_records)}</td>
     <td class="number" data-of="Behind">${promoted ? '–' : lagTime(of.lag_seconds)}</td>`;
 }
 

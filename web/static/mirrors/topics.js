@@ -5,7 +5,7 @@ import {html} from '../ui/html.js';
 import {filterByName, pageOf, Pagination} from '../ui/lists.js';
 import {href, navigate} from '../ui/route.js';
 import {Commands} from './commands.js';
-import {LagCells, lagColumns, lagTime, offsetText, Status, Texts, worstFirst} from './status.js';
+import {LagCells, lagColumns, lagRecords, lagTime, offsetText, Status, Texts, worstFirst} from './status.js';
 
 const hasProblem = (/** @type {API.MirrorPartition} */ p) => p.detail || p.lost?.length || p.needs_verify;
 
@@ -53,7 +53,7 @@ export function MirroredTopic(/** @type {{mirror: API.Mirror, name: string, page
     ${reason && html`<div class="notice bad" role="status" data-reason><p><bdi>${detail}</bdi></p></div>`}
     <${Facts} title="Topic" facts=${[
       ['Status', html`<${Status} of=${topic} />`],
-      ['Lag, in records', promoted ? '–' : count(topic.lag_records)],
+      ['Lag, in records', promoted ? '–' : lagRecords(topic.lag_records)],
       ['Behind', promoted ? '–' : lagTime(topic.lag_seconds)],
       ['Local topic', partitions.length > 0 ? html`<a href=${href(['topics', name])}>${name}</a>` : '–'],
     ]} />

@@ -38,17 +38,18 @@ func (rs *Restorer) restoreMirrors(ctx context.Context, m BackupMetadata) error 
 	return rs.overwrite(ctx, m)
 }
 
-// restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source.
+// restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source. It omits
+// the advertised addresses, because an edited backup could send the credentials there.
 func restoredMirror(value []byte) []byte {
 	var definition spaces.Object
 	if _ = json.Unmarshal(value, &definition); definition == nil { // checkRestoredMirrors accepts only an object or null
 		definition = spaces.Object{}
 	}
-	for _, field := range []string{"paused", "restored"} {
+	for _, field := range []string{"paused", "restored", "source_brokers"} {
 		// A decoder matches names without regard to case.
 		maps.DeleteFunc(definition, func(name string, _ json.RawMessage) bool { return strings.EqualFold(name, field) })
-		definition[field] = json.RawMessage("true")
 	}
+	definition["paused"], definition["restored"] = json.RawMessage("true"), json.RawMessage("true")
 	value, _ = json.Marshal(definition)
 	return value
 }

@@ -16,6 +16,7 @@ func TestRestoredMirror(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"new":9007199254740993,"paused":false}`: `{"new":9007199254740993,"paused":true,"restored":true}`,
 		`{"pauſed":false}`:                        `{"paused":true,"restored":true}`,
+		`{"Source_brokers":["a:1"]}`:              `{"paused":true,"restored":true}`,
 		`null`:                                    `{"paused":true,"restored":true}`,
 	} {
 		if got := restoredMirror([]byte(value)); string(got) != want {

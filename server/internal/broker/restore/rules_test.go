@@ -61,6 +61,7 @@ func TestFormatsThatARestoreNeeds(t *testing.T) {
 		{"queues", "q", `{"settings":{"push":{"headers":{},"content_type":"auto"}}}`, []int{6, 8, 7}},
 		{"queues", "q", `{"subscriptions":{"a":{},"b":{"copied":true}}}`, []int{6, 9}},
 		{"mirrors", "/state", "{}", []int{7}},
+		{"mirrors", "m", `{"source_brokers":["a:1"]}`, []int{7, 9}},
 		{"mirror-progress", "k", "{}", []int{7}},
 		{"mirror-acls", "k", "{}", []int{7}},
 		{"schemas", "state", "\x02", []int{6}},

@@ -34,7 +34,7 @@ var definitions = map[string]struct {
 		"/settings/push/login":        loginFields,
 	}},
 	spaces.Mirrors: {reflect.TypeFor[mirrors.Definition](), map[string]string{
-		"": "id revision settings created_at source_cluster_id paused restored promoted promotion last_sync standby wide_acls",
+		"": "id revision settings created_at source_cluster_id paused restored promoted promotion last_sync standby wide_acls source_brokers",
 		"/settings": `source topics exclude_topics groups schemas acls replication_factor configs throttle adopt allow_plaintext
 			source_tls source_mechanism source_user source_ca source_cert schemas_user schemas_ca schemas_cert
 			source_token_url source_token_scope source_token_ca source_extensions standby`,

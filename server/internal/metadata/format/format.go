@@ -144,6 +144,9 @@ const (
 	// GroupConfigs are the entries with the configs of consumer groups, and the errors.deadletterqueue configs of a queue. An
 	// older node would expire offsets too early, and copy records into dead letters that must not have them.
 	GroupConfigs Feature = 9
+	// SourceBrokers are the addresses that a mirror's source has advertised. An older node would restore them from an
+	// edited backup.
+	SourceBrokers Feature = 9
 	// SuccessStatus is the parameter success_status of a signed URL. It is not stored, but an older node rejects it.
 	SuccessStatus Feature = 9
 )

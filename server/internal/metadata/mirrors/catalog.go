@@ -53,6 +53,8 @@ type Definition struct {
 	Standby         Standby             `json:"standby,omitzero"`
 	// WideACLs allows copied ACLs on topic prefixes and wildcards. Only a request sets it, so that an upgrade widens nothing.
 	WideACLs bool `json:"wide_acls,omitempty"`
+	// SourceBrokers are addresses that the source has last advertised. They stand in for listed ones that are down.
+	SourceBrokers []string `json:"source_brokers,omitempty"`
 }
 
 // Standby is the state of a mirror whose settings have Standby.

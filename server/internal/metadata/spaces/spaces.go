@@ -138,6 +138,7 @@ var table = []Space{
 		Additions: []Need{
 			{format.Standbys, "a standby", hasField("settings.standby")},
 			{format.MirrorLogins, "mirrors that log in with OAUTHBEARER or AWS_MSK_IAM", hasTokenLogin},
+			{format.SourceBrokers, "mirrors that have stored the addresses of their source", hasField("source_brokers")},
 		},
 		Secrets: &Secrets{
 			Noun: "mirror", Kind: "mirror credentials", Destination: mirrorDestination, Path: []string{"settings"},

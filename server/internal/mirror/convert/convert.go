@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -221,6 +222,9 @@ func cut(batch []byte, h *record.Header, from int64, maxBatch int) ([]byte, erro
 	if b.Count() == 0 {
 		b.SetCodec(record.CodecNone)
 		b.Reset(from, h.LeaderEpoch)
+	}
+	if h.BaseSequence >= 0 && !h.Transactional() { // a standby needs the producer's epoch and sequence
+		b.SetProducer(h.ProducerID, h.ProducerEpoch, int32((int64(h.BaseSequence)+from-h.BaseOffset)&math.MaxInt32))
 	}
 	b.SetLastOffset(h.LastOffset())
 	if batch = b.Build(nil); len(batch) > maxBatch {

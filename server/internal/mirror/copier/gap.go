@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A fence token outlasts the record that has set it. So a standby that skips deleted records asks for the token, and
-// writes that record again at its offset.
+// A fence token, and a producer's epoch and sequence, outlast the records that have set them. So a standby that skips
+// deleted records asks for them. It writes the fence record and each producer's last batch, emptied, at their offsets.
 
 // readTokens returns the fence tokens of a standby's partitions that need a hole. Each has a token or an error.
 func (x *preparation) readTokens(broker int32) map[*part]*feed.Token {
@@ -39,16 +38,42 @@ func (x *preparation) readTokens(broker int32) map[*part]*feed.Token {
 	return tokens
 }
 
-// fillGap returns the batches for the deleted offsets from … to-1. token may be nil.
-func fillGap(from, to int64, token *feed.Token) ([][]byte, error) {
-	if token != nil && token.Error != "" {
-		return nil, fmt.Errorf("read the fence token at the source: %s", token.Error)
-	} else if token == nil || token.Offset < from || token.Offset >= to {
+// fillGap returns the batches for the deleted offsets from … to-1. token may be nil. now is in Unix milliseconds.
+func fillGap(from, to int64, token *feed.Token, now int64) (batches [][]byte, _ error) {
+	if token == nil {
 		return convert.Holes(from, to)
+	} else if token.Error != "" {
+		return nil, fmt.Errorf("read the fence token and the producers at the source: %s", token.Error)
 	}
-	fence := record.FenceControl(string(token.Value), time.Now().UnixMilli())
-	record.Place(fence, token.Offset, -1)
-	before, errBefore := convert.Holes(from, token.Offset)
-	after, errAfter := convert.Holes(token.Offset+1, to)
-	return slices.Concat(before, [][]byte{fence}, after), errors.Join(errBefore, errAfter)
+	kept := map[int64][]byte{token.Offset: record.FenceControl(string(token.Value), now)}
+	for _, p := range token.Producers {
+		kept[p.Offset] = emptyBatch(p)
+	}
+	for _, offset := range slices.Sorted(maps.Keys(kept)) {
+		record.Place(kept[offset], offset, -1)
+		h, err := record.ParseHeader(kept[offset])
+		if err != nil || offset < from || offset >= to || h.NextOffset() > to {
+			continue
+		}
+		holes, err := convert.Holes(from, offset)
+		if err != nil {
+			return nil, err
+		}
+		batches, from = append(append(batches, holes...), kept[offset]), h.NextOffset()
+	}
+	holes, err := convert.Holes(from, to)
+	return append(batches, holes...), err
+}
+
+// emptyBatch returns a producer's batch without its records, as Kafka's compaction leaves it.
+func emptyBatch(p feed.LastBatch) []byte {
+	b := record.NewBuilder(record.CodecNone)
+	b.Reset(0, -1)
+	b.SetProducer(p.Producer, p.Epoch, p.Sequence)
+	b.SetAppendTime(p.Time)
+	b.SetLastOffset(int64(max(p.Count, 1)) - 1)
+	batch := b.Build(nil)
+	h, _ := record.ParseHeader(batch) // it was just built
+	record.DetachKeepingProducer(batch, h, 0)
+	return batch
 }

@@ -51,6 +51,18 @@ type Token struct {
 	Value  []byte `json:"value,omitempty"`
 	Offset int64  `json:"offset"`
 	Error  string `json:"error,omitempty"`
+	// Producers are the last batches of the idempotent producers whose records are all deleted.
+	Producers []LastBatch `json:"producers,omitempty"`
+}
+
+// LastBatch is what a partition needs to check a producer's next batch.
+type LastBatch struct {
+	Producer int64 `json:"producer"`
+	Epoch    int16 `json:"epoch"`
+	Sequence int32 `json:"sequence"` // of its first record
+	Offset   int64 `json:"offset"`
+	Count    int32 `json:"count"`
+	Time     int64 `json:"time"` // its largest timestamp
 }
 
 // Response has the parts that were requested.

@@ -8,10 +8,12 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
@@ -27,6 +29,7 @@ type Cursor struct {
 	Mark   uint64            `json:"mark"`
 	Topics uint64            `json:"topics"` // a hash
 	Keys   map[string]uint64 `json:"keys"`   // a hash for each space
+	Secret uint64            `json:"secret"` // a hash
 	// Producers is a hash, NextProducer the first id that was free, and Expires the latest expiry time of a name.
 	Producers    uint64 `json:"producers"`
 	NextProducer int64  `json:"next_producer"`
@@ -36,7 +39,7 @@ type Cursor struct {
 // Metadata is what has changed since a Cursor.
 type Metadata struct {
 	Next      Cursor            `json:"next"`
-	Secret    []byte            `json:"secret"`
+	Secret    []byte            `json:"secret"` // nil if the cursor has it
 	Configs   map[string]string `json:"configs"`
 	Topics    map[string]Topic  `json:"topics"` // all of them, or nil
 	Spaces    map[string]Space  `json:"spaces"`
@@ -103,7 +106,35 @@ func (s *Server) metadata(since *Cursor, index uint64) *Metadata {
 	if m.Next.Topics == since.Topics {
 		m.Topics = nil
 	}
+	m.Next.Secret = hash(m.Secret)
+	if m.Next.Secret == since.Secret {
+		m.Secret = nil
+	}
 	return m
+}
+
+// auditedRead describes the credentials in a response, or returns "". The response decides, because a client can send any cursor.
+func auditedRead(since *Cursor, m *Metadata) string {
+	if since.Index == 0 {
+		return "copy all metadata to a standby"
+	}
+	var kinds []string
+	if len(m.Secret) > 0 {
+		kinds = append(kinds, "the signing key")
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Spaces)) {
+		for key, value := range m.Spaces[name].Changed {
+			e, err := spaces.DecodeSecrets(name, key, value)
+			if name == auth.UserSpace || name == auth.TokenSpace || e != nil && (err != nil || len(e.RemoveSecrets()) > 0) {
+				kinds = append(kinds, name)
+				break
+			}
+		}
+	}
+	if len(kinds) == 0 {
+		return ""
+	}
+	return "copy credentials to a standby: " + strings.Join(kinds, ", ")
 }
 
 func topicsOf(img *meta.Image) map[string]Topic {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -63,6 +65,7 @@ func (s *Server) Serve(ctx context.Context, who *auth.Identity, payload []byte) 
 		res.Uses = s.uses(who)
 	case who != nil && !who.Admin():
 		res = Response{Denied: true, Error: "a standby must authenticate as a user with the admin role, and not with an API token"}
+		s.Security.RecordDenial(auth.Denial{Who: who, Reason: auth.ReasonAdmin, Protocol: "kafka", Request: "DescribeCluster", Detail: "serve a standby"})
 	default:
 		err = s.serve(ctx, who, &req, &res)
 	}
@@ -94,9 +97,9 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	if req.Metadata != nil && req.Metadata.Index != res.Cluster.Index {
 		res.Metadata = s.metadata(req.Metadata, res.Cluster.Index)
 		s.mark(ctx, req.Metadata, res)
-	}
-	if req.Metadata != nil && req.Metadata.Index == 0 {
-		s.audit(who, "copy all metadata to a standby")
+		if detail := auditedRead(req.Metadata, res.Metadata); detail != "" {
+			s.audit(who, detail)
+		}
 	}
 	if req.Ends {
 		err = s.ends(ctx, res)
@@ -105,25 +108,40 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 		res.Retained, err = s.retained(ctx, req.Retained)
 	}
 	for _, id := range req.Tokens {
-		token, offset, err := s.token(id)
-		res.Tokens = append(res.Tokens, Token{Value: []byte(token), Offset: offset})
+		token, err := s.token(id)
 		if err != nil {
-			res.Tokens[len(res.Tokens)-1].Error = err.Error()
+			token = Token{Error: err.Error()}
 		}
+		res.Tokens = append(res.Tokens, token)
 	}
 	return err
 }
 
-func (s *Server) token(id LogID) (token string, offset int64, _ error) {
+func (s *Server) token(id LogID) (Token, error) {
 	e := s.Cache.TopicByID(server.TopicID(id.Topic))
 	if e == nil || id.Partition < 0 || id.Partition >= e.Topic.Partitions {
-		return "", 0, server.ErrUnknownTopic
+		return Token{}, server.ErrUnknownTopic
 	}
 	log, err := s.Open(e, e.Partitions[id.Partition])
 	if err != nil {
-		return "", 0, err
+		return Token{}, err
 	}
-	return log.Fence()
+	value, offset, errFence := log.Fence()
+	producers, err := log.ActiveProducers()
+	return Token{Value: []byte(value), Offset: offset, Producers: deletedBatches(producers, log.Offsets().LogStart)}, cmp.Or(errFence, err)
+}
+
+// deletedBatches omits transactional producers, which a standby does not continue.
+func deletedBatches(producers []partition.ActiveProducer, logStart int64) (list []LastBatch) {
+	for _, p := range producers {
+		if p.LastBatchCount > 0 && p.LastBatchOffset+int64(p.LastBatchCount) <= logStart && p.Transaction == partition.NoOffset && p.CoordinatorEpoch < 0 {
+			list = append(list, LastBatch{
+				Producer: p.ID, Epoch: p.Epoch, Sequence: (p.LastSequence - p.LastBatchCount + 1) & math.MaxInt32,
+				Offset: p.LastBatchOffset, Count: p.LastBatchCount, Time: p.LastTimestamp,
+			})
+		}
+	}
+	return list
 }
 
 // retained ignores retention.bytes, so a copy that this has trimmed earlier is needlessly repeated.

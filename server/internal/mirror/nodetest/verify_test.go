@@ -44,7 +44,7 @@ func (l log) ReadContext(_ context.Context, from int64, _ int, _ partition.Isola
 
 func TestPartition(t *testing.T) {
 	n := servertest.Start(t)
-	client, err := source.Connect(&mirrorspec.Settings{Source: []string{n.Kafka}}, func(ctx context.Context, address string) (net.Conn, error) {
+	client, err := source.Connect(&mirrorspec.Settings{Source: []string{n.Kafka}}, source.Known{}, func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
 	if err != nil {

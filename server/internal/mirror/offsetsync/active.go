@@ -28,6 +28,15 @@ func Active(ctx context.Context, source *kgo.Client, match func(string) bool, to
 	if err != nil {
 		return nil, err
 	}
+	return activeAmong(ctx, source, listed, topics, func(ids []string) ([]string, error) {
+		offsets, failed := fetchOffsets(ctx, source, ids, setOf(topics), false)
+		return slices.Collect(maps.Keys(offsets)), failed.err()
+	})
+}
+
+// activeAmong calls withOffsets to select the groups that have offsets on the topics.
+func activeAmong(ctx context.Context, source *kgo.Client, listed map[string]listedGroup, topics []string, withOffsets func(ids []string) ([]string, error),
+) (groups []string, _ error) {
 	batches := map[listedGroup][]string{}
 	for id, g := range listed {
 		if g.state != "Empty" && g.state != "Dead" {
@@ -65,13 +74,11 @@ func Active(ctx context.Context, source *kgo.Client, match func(string) bool, to
 			}
 		}
 	}
-	offsets, failed := fetchOffsets(ctx, source, others, wanted, false)
-	if err := failed.err(); err != nil {
+	others, err := withOffsets(others)
+	if err != nil {
 		return nil, err
 	}
-	for id := range offsets {
-		groups = append(groups, id)
-	}
+	groups = append(groups, others...)
 	slices.Sort(groups)
 	return groups, nil
 }
@@ -91,6 +98,8 @@ func describe(ctx context.Context, broker *kgo.Broker, kind string, ids []string
 		req = &kmsg.ConsumerGroupDescribeRequest{Groups: ids}
 	case "streams":
 		req = &kmsg.StreamsGroupDescribeRequest{Groups: ids}
+	case "share":
+		req = &kmsg.ShareGroupDescribeRequest{GroupIDs: ids}
 	default:
 		req = &kmsg.DescribeGroupsRequest{Groups: ids}
 	}
@@ -111,6 +120,13 @@ func descriptions(resp kmsg.Response, topics map[string]bool) map[string]descrip
 	case *kmsg.StreamsGroupDescribeResponse:
 		for _, g := range resp.Groups {
 			all[g.Group] = description{len(g.Members), streamsReads(&g, topics), kerr.ErrorForCode(g.ErrorCode)}
+		}
+	case *kmsg.ShareGroupDescribeResponse:
+		for _, g := range resp.Groups {
+			reads := slices.ContainsFunc(g.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {
+				return containsAny(topics, m.SubscribedTopicNames)
+			})
+			all[g.GroupID] = description{len(g.Members), reads, kerr.ErrorForCode(g.ErrorCode)}
 		}
 	case *kmsg.DescribeGroupsResponse:
 		for _, g := range resp.Groups {

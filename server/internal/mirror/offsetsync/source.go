@@ -33,6 +33,11 @@ type listedGroup struct {
 
 // listGroups returns the matching groups other than share groups. With an error, some may be missing.
 func listGroups(ctx context.Context, source *kgo.Client, match func(string) bool) (map[string]listedGroup, error) {
+	return listGroupsOfKind(ctx, source, match, false)
+}
+
+// listGroupsOfKind returns either the share groups or all others.
+func listGroupsOfKind(ctx context.Context, source *kgo.Client, match func(string) bool, share bool) (map[string]listedGroup, error) {
 	groups := map[string]listedGroup{}
 	failure := checkCoordinators(ctx, source)
 	for _, shard := range source.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
@@ -40,7 +45,11 @@ func listGroups(ctx context.Context, source *kgo.Client, match func(string) bool
 		if resp, ok := shard.Resp.(*kmsg.ListGroupsResponse); ok && resp != nil {
 			err = cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 			for _, g := range resp.Groups {
-				if kind := strings.ToLower(g.GroupType); kind != "share" && g.ProtocolType != "share" && match(g.Group) {
+				kind := strings.ToLower(g.GroupType)
+				if g.ProtocolType == "share" {
+					kind = "share"
+				}
+				if (kind == "share") == share && match(g.Group) {
 					groups[g.Group] = listedGroup{state: g.GroupState, kind: kind, broker: shard.Meta.NodeID}
 				}
 			}

@@ -37,15 +37,16 @@ type Dial func(ctx context.Context, address string) (net.Conn, error)
 type Client struct {
 	*kgo.Client
 	received atomic.Int64 // bytes, on all connections
+	seeds    seeds
 }
 
 // Connect returns a client, or an ErrInvalid if the credentials are unusable.
-func Connect(s *mirrorspec.Settings, dial Dial, extra ...kgo.Opt) (*Client, error) {
+func Connect(s *mirrorspec.Settings, known Known, dial Dial, extra ...kgo.Opt) (*Client, error) {
 	c, err := NewConnector(s, dial)
 	if err != nil {
 		return nil, err
 	}
-	return c.Connect(extra...)
+	return c.Connect(known, extra...)
 }
 
 // Connector makes clients that share their OAuth tokens. It is safe for concurrent use.
@@ -76,8 +77,9 @@ func NewConnector(s *mirrorspec.Settings, dial Dial) (*Connector, error) {
 }
 
 // Connect returns a client with its own connections.
-func (c *Connector) Connect(extra ...kgo.Opt) (_ *Client, err error) {
-	client := &Client{}
+func (c *Connector) Connect(known Known, extra ...kgo.Opt) (_ *Client, err error) {
+	client := &Client{seeds: seeds{listed: c.seeds, choosing: make(chan struct{}, 1)}}
+	client.seeds.known.Store(&known)
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := c.dial(ctx, address)
 		if err != nil {

@@ -31,12 +31,14 @@ import (
 type fakeBroker struct {
 	pause time.Duration
 	login func(first []byte) (challenge string)
+	// cluster, if set, makes it report that cluster id and no brokers.
+	cluster string
 }
 
 func (b fakeBroker) connect(t *testing.T, s mirrorspec.Settings) *Client {
 	t.Helper()
 	s.Source = []string{"broker.test:9092"}
-	c, err := Connect(&s, func(context.Context, string) (net.Conn, error) {
+	c, err := Connect(&s, Known{}, func(context.Context, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		go b.serve(t.Context(), far)
 		return near, nil
@@ -84,6 +86,9 @@ func (b fakeBroker) respond(req kmsg.Request) kmsg.Response {
 		r.SASLAuthBytes = []byte(b.login(req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes))
 	case *kmsg.MetadataResponse:
 		r.Brokers = []kmsg.MetadataResponseBroker{{Host: "broker.test", Port: 9092, Rack: new(strings.Repeat("r", 30<<10))}}
+		if b.cluster != "" {
+			r.ClusterID, r.Brokers = &b.cluster, nil
+		}
 	case *kmsg.FetchResponse:
 		r.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{{RecordBatches: make([]byte, 2<<20)}}}}
 	}

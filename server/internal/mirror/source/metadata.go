@@ -41,7 +41,11 @@ type Partition = mirrorspec.SourcePartition
 
 // Describe returns the named topics, or all if topics is nil. It never creates one.
 func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error) {
-	return c.describe(ctx, c, topics)
+	m, err := c.describe(ctx, c, topics)
+	if err == nil {
+		c.seeds.known.Store(new(c.seeds.known.Load().After(&m)))
+	}
+	return m, err
 }
 
 // DescribeAtEach returns each broker's view of the named topics. One that is cut off or lags has an old view.
