@@ -83,6 +83,8 @@ func (ClusterBackupCmd) Help() string {
 settings while the cluster is running. Each partition is backed up to a committed offset.
 See docs/operations/BACKUP.md.
 
+A damaged batch that no node can repair fails the backup. --allow-gaps leaves it out instead.
+
 --copies works without a quorum. List all surviving nodes in --server. For each partition,
 the backup uses the replica that has the most recent records.
 

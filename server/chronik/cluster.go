@@ -18,7 +18,7 @@ type ClusterCmd struct {
 	Spread   ClusterSpreadCmd   `cmd:"" help:"Spread replicas across racks, and balance them across nodes."`
 	Remove   ClusterRemoveCmd   `cmd:"" help:"Remove a stopped node that has no replicas."`
 	Transfer ClusterTransferCmd `cmd:"" help:"Transfer the controller role to another node."`
-	Recover  ClusterRecoverCmd  `cmd:"" help:"Elect leaders for all offline partitions, which may lose records."`
+	Recover  ClusterRecoverCmd  `cmd:"" help:"Recover offline and damaged partitions, which may lose records."`
 	Unfence  ClusterUnfenceCmd  `cmd:"" help:"Accept writes again after a standby has taken over."`
 	Backup   ClusterBackupCmd   `cmd:"" help:"Back up topics, records and group offsets to a directory or an object store, or verify a backup."`
 	Restore  ClusterRestoreCmd  `cmd:"" help:"Restore a backup into an empty cluster."`

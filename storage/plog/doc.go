@@ -41,7 +41,7 @@
 //   - A file is removed, or a journal file recycled, only after both copies of a
 //     checkpoint that does not need it are durable.
 //   - Recovery removes nothing until it has checked everything. Unreadable data counts as a torn write
-//     only in the last cycle. In an earlier cycle it is corruption, and the data is kept.
+//     only in the last cycle. In an earlier cycle it is corruption, and the data is kept (damage.go).
 //   - After a failed sync, nothing more is acknowledged and the process exits. A retry would be unsafe:
 //     Linux marks the unwritten pages as clean, so a second sync succeeds without writing them.
 //   - Recovery rewrites all data whose sync may have failed: the checkpoint, and the last cycle with its
@@ -51,7 +51,7 @@
 //
 // # Locks
 //
-// The lock order is: an owner's lock, Store.mu, Log.stateMu, Log.io, Log.mu. All other locks are
+// The lock order is: Log.rewriteMu, an owner's lock, Store.mu, Log.stateMu, Log.io, Log.mu. All other locks are
 // leaves. Log.io serializes changes to a log's files, and may be held during I/O. Log.mu guards the
 // log's fields. It is never held during I/O or while waiting for the committer.
 //
