@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -48,8 +49,9 @@ type App struct {
 	client     *Client
 	options    AppOptions
 	tracer     tracer
-	calls      *Retrier // limited by the call's context
-	background *Retrier // reports to OnError
+	calls      *Retrier  // limited by the call's context
+	background *Retrier  // reports to OnError
+	lost       *sync.Map // the Missed ranges that reads of keys have reported
 }
 
 // NewApp returns an App that uses c. [Open] takes the address and credentials from the environment instead.
@@ -62,6 +64,7 @@ func NewApp(c *Client, o AppOptions) *App {
 		o.Marshal = json.Marshal
 	}
 	return &App{
+		lost:   new(sync.Map),
 		client: c, options: o, tracer: newTracer(o),
 		calls:      &Retrier{Client: c, For: forever, strictTLS: true},
 		background: &Retrier{Client: c, For: forever, strictTLS: true, Observer: errorObserver(o.OnError)},

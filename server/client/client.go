@@ -201,6 +201,9 @@ func (c *Client) do(req *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+	if report, ok := req.Context().Value(missedKey{}).(func(lines []string)); ok {
+		report(resp.Header["Log-Missed"])
+	}
 	if resp.StatusCode < http.StatusBadRequest {
 		reportUnconfirmed(req.Context(), resp)
 		return resp, nil

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -155,13 +156,30 @@ func (k *KeyHandle) Sign(ctx context.Context, o SignOptions) (SignedURL, error) 
 	return k.topic.sign(ctx, &k.key, o)
 }
 
-// Get returns the key's latest record, or [ErrNoValue].
+// missedKey is the context key of a function that gets a response's Log-Missed lines.
+type missedKey struct{}
+
+// reportLost tells OnError once about each range whose loss may have hidden newer records of the topic's keys.
+func (t *TopicHandle) reportLost(lines []string) {
+	for _, line := range lines {
+		missed := Missed{TopicPartition: TopicPartition{Topic: t.name}}
+		if json.Unmarshal([]byte(line), &missed) != nil {
+			continue
+		}
+		if _, reported := t.app.lost.LoadOrStore(missed, true); !reported {
+			t.app.options.OnError(fmt.Errorf("keys may have outdated values: %w", missed))
+		}
+	}
+}
+
+// Get returns the key's latest record, or [ErrNoValue]. If a newer record may have been lost to damage,
+// [AppOptions.OnError] gets that [Missed] range once.
 func (k *KeyHandle) Get(ctx context.Context) (*Record, error) {
 	if k.err != nil {
 		return nil, k.err
 	}
 	t := k.topic
-	g, err := retried(ctx, t.app, func(ctx context.Context) (GroupRecord, error) {
+	g, err := retried(context.WithValue(ctx, missedKey{}, t.reportLost), t.app, func(ctx context.Context) (GroupRecord, error) {
 		return callFor[GroupRecord](ctx, t.app.client, http.MethodGet, k.path()+"?"+t.readQuery(true).Encode(), nil)
 	})
 	if isCode(err, "unknown_key") {

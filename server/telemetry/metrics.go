@@ -157,7 +157,7 @@ func (m *Metrics) storeMetrics() {
 	m.retained = newCounter("chronik_store_retention_bytes_total", "Bytes of segments that retention removed.")
 	m.compacted = newCounter("chronik_store_compaction_bytes_total", "Bytes that compaction saved.")
 	m.scrubbed = newCounter("chronik_store_scrubbed_bytes_total", "Bytes of sealed segments whose checksums were verified.")
-	m.corrupt = newCounter("chronik_store_corrupt_total", "Corruptions found. Each is a lost or damaged replica.")
+	m.corrupt = newCounter("chronik_store_corrupt_total", "Corruptions found. Each is a damaged segment or an unusable replica.")
 	m.checkpoint = newTimeHistogram("chronik_store_checkpoint_seconds", "Duration of a checkpoint.")
 }
 

@@ -175,6 +175,16 @@ func TestKeyWhoseNewestRecordIsLost(t *testing.T) {
 			t.Errorf("the key %s has the notices %q, want %d", name, got, want)
 		}
 	}
+	var notices []string
+	app := client.NewApp(checked(t, n), client.AppOptions{OnError: func(err error) { notices = append(notices, err.Error()) }})
+	for range 2 {
+		if _, err := app.Topic("settings").Key("older").Get(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+	if len(notices) != 2 || !strings.Contains(notices[0], "outdated values: offsets 2 to 2 of settings/0") {
+		t.Errorf("the Go client reports %q", notices)
+	}
 	wantEqual(t, "the key's stream", pagesOf(t, n, "settings", "&key=changed"), "stale [2-3]")
 	key("PUT", "changed", "again")
 	wantEqual(t, "written again", string(key("GET", "changed", "").want(t, http.StatusOK).body), "again")

@@ -109,6 +109,11 @@ func liveMetrics(t *testing.T) map[string]*family {
 	call(t, c.Nodes[0], "PUT /v1/queues/q", fmt.Sprintf(`{"topics":["t"],"push":{"url":%q}}`, endpoint.URL), jsonType).
 		want(t, http.StatusCreated)
 	live := map[string]*family{}
+	damaged := Start(t)
+	produce(t, damaged, "t", "unreadable")
+	restartDamaged(t, damaged, "unreadable")
+	call(t, damaged, "GET /v1/topics/t/records", "").want(t, http.StatusInternalServerError)
+	scrape(t, damaged, live)
 	wait.Until(t, "a push, a mirror's reports, and the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
 		for _, n := range c.Nodes {
 			scrape(t, n, live)

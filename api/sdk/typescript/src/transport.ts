@@ -316,6 +316,10 @@ export class Transport {
         const init = { method: call.method, headers, body, signal: scope.signal, redirect: "manual" } as const;
         const response = await suppressed(call.background || traceparent ? this.openTelemetry : undefined, () => fetch(url, init));
         if (watch) watch.responded = true;
+        const [topicPath, key] = call.path.split("/keys/"), lost = response.headers.get("log-missed");
+        if (key !== undefined && lost) {
+          this.warnings.warn(`keys of ${topicPath} may have outdated values, because newer records were lost to damage: ${lost}`, `lost ${topicPath}`);
+        }
         if (!response.ok) throw responseError(response, await response.text());
         accepted = true;
         return { response, server, scope, startTimer, failure };

@@ -46,6 +46,20 @@ test("the warnings of each change are printed, and those of a read once", async 
   assert.deepEqual(mock.calls.map((call) => call.arguments[0]), ["chronik: careful", "chronik: careful", "chronik: reading topic t: careful"]);
 });
 
+test("a key that may have lost a newer record causes one warning", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const missing = () => {
+    const response = problem(404, "unknown_key");
+    response.headers.set("log-missed", "the range");
+    return response;
+  };
+  const { topic } = scripted([missing]);
+  for (const key of ["a", "b"]) assert.equal(await topic.keys.get(key), null);
+  assert.deepEqual(mock.calls.map((call) => call.arguments[0]), [
+    "chronik: keys of /v1/topics/t may have outdated values, because newer records were lost to damage: the range",
+  ]);
+});
+
 test("each status has its class, and a permanent error is not retried", async () => {
   const classes = {
     400: "InvalidRequestError", 401: "AuthenticationError", 403: "PermissionDeniedError", 409: "ConflictError", 410: "NotFoundError",

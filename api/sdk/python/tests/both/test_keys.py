@@ -1,7 +1,8 @@
+import json
 from dataclasses import replace
 
 import pytest
-from servers import lose_response
+from servers import Reply, lose_response, problem
 
 import chronik
 from chronik._async import runtime
@@ -97,3 +98,11 @@ async def test_failing_token_function_keeps_an_unknown_outcome(connect, proxy, t
     assert (caught.value.outcome, (await topic.keys.get("k")).text()) == ("unknown", "stored")
     with pytest.raises(IndexError):
         await keys.put("k", "never sent")
+
+
+async def test_key_that_may_have_lost_a_newer_record(connect, proxy, caplog):
+    headers = {"content-type": "application/problem+json", "log-missed": "the range"}
+    proxy.on("/keys/", *[Reply(404, json.dumps(problem(404, "unknown_key")).encode(), headers)] * 2)
+    keys = connect(proxy.url).topic("t").keys
+    assert [await keys.get(key) for key in "ab"] == [None, None]
+    assert caplog.text.count("keys of /v1/topics/t may have outdated values") == 1

@@ -71,6 +71,7 @@ class Transport:
         self._token = token
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
         self.on_error = on_error
+        self._lossy_topics: set[str] = set()
 
     def copy(self) -> Transport:
         """Return a transport with options of its own and the same connections."""
@@ -211,10 +212,17 @@ class Transport:
             lanes.append(lane)
             gate.leave()
 
+    def _warn_of_lost_records(self, topic_path: str, ranges: str) -> None:
+        if topic_path not in self._lossy_topics:
+            self._lossy_topics.add(topic_path)
+            logger.warning("keys of %s may have outdated values, because newer records were lost to damage: %s", topic_path, ranges)
+
     def _exchange(self, request: Request, lane: int | None) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
         exchange = Exchange(self, request, lane)
         with exchange as response:
+            if "/keys/" in request.path and "log-missed" in response.headers:
+                self._warn_of_lost_records(request.path.partition("/keys/")[0], response.headers["log-missed"])
             document = parse(request, response, read_body(response, deadline))
         if error := unavailable_result(request, response, document):
             self.failed(exchange, request, error)
