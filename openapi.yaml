@@ -643,6 +643,7 @@ paths:
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
+            Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
@@ -712,6 +713,7 @@ paths:
         - {$ref: '#/components/parameters/SchemaMessage'}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
         - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
@@ -780,6 +782,7 @@ paths:
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
+            Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
@@ -908,6 +911,7 @@ paths:
           schema: {type: string}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
         - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
         - name: infer_types
@@ -1023,6 +1027,7 @@ paths:
         - {$ref: '#/components/parameters/TopicId'}
         - {$ref: '#/components/parameters/LastEventId'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
@@ -1040,6 +1045,7 @@ paths:
             Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
             Log-Start-Offset: {$ref: '#/components/headers/Log-Start-Offset'}
             Log-High-Watermark: {$ref: '#/components/headers/Log-High-Watermark'}
+            Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
@@ -1111,6 +1117,7 @@ paths:
         - {$ref: '#/components/parameters/SchemaMessage'}
         - {$ref: '#/components/parameters/ExpectKeyOffset'}
         - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
@@ -1755,6 +1762,7 @@ paths:
         '200':
           description: The value, with the `Content-Type` that it was written with.
           headers:
+            Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
@@ -1800,6 +1808,7 @@ paths:
         '200':
           description: The key has a value. The `ETag` is the offset of its record.
           headers:
+            Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
@@ -1836,6 +1845,7 @@ paths:
         A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Acks'}
         - {$ref: '#/components/parameters/LogHeader'}
@@ -1895,6 +1905,7 @@ paths:
         A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Delay'}
@@ -5852,6 +5863,14 @@ components:
         The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and
         re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
       schema: {type: string, format: uuid}
+    LogAsOf:
+      name: Log-As-Of
+      in: header
+      description: >-
+        When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of`
+        of that response, or a time. If the partition was rewound below the offset since, a read continues at the first
+        new record and reports that in `missed`, and a write returns 412.
+      schema: {type: string}
     LastEventId:
       name: Last-Event-ID
       in: header
@@ -6048,10 +6067,15 @@ components:
       schema: {type: string}
     Log-Missed:
       description: >-
-        With `clamp`, reports deleted records if the response format has no `missed` field. Each line is one element of
+        Reports rewinds, and with `clamp` deleted records, if the response format has no `missed` field. Each line is one element of
         `missed` as JSON, for one partition. Gaps found after the response has started are sent in the trailer.
       schema: {type: string}
       example: '{"partition":0,"offset":100,"log_start_offset":250}'
+    Log-As-Of:
+      description: >-
+        The time of the topic's latest rewind in Unix milliseconds. Absent if there was none, which equals `0`. Store it
+        with an offset of the response, and send both in a later request.
+      schema: {type: integer, format: int64}
     Log-Missed-Omitted:
       description: The number of additional partitions with missed records. Absent if `Log-Missed` lists them all.
       schema: {type: integer}
@@ -6579,6 +6603,7 @@ components:
       description: >-
         Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range.
         A range counts offsets, not records: it may have held only aborted records or transaction markers.
+        An element with `rewound_from` reports a rewind instead, and its range is empty.
       items:
         type: object
         required: [partition, offset, log_start_offset]
@@ -6587,6 +6612,12 @@ components:
           partition: {type: integer, format: int32}
           offset: {type: integer, format: int64, description: The first missing offset.}
           log_start_offset: {type: integer, format: int64, description: The offset at which the read continued.}
+          rewound_from:
+            type: integer
+            format: int64
+            description: >-
+              The reader's former position. A recovery, a restore or a forced promotion has lost the records from `offset`
+              up to it, and new records get their offsets. The read continued at the first of them.
     RecordPage:
       type: object
       required: [records, next_offset, high_watermark, log_start_offset]

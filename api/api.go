@@ -62,6 +62,8 @@ type Deps struct {
 	Replaced func() bool
 	// Takeovers returns the promotions of standbys that the cluster has passed through. Optional.
 	Takeovers func() server.Takeovers
+	// AwaitMetadata waits until this node knows all metadata that was committed before the call. Optional.
+	AwaitMetadata func(context.Context) error
 	// CheckSuccessStatus returns what to do if a node could not serve a signed URL with success_status. Nil: all can.
 	CheckSuccessStatus func(context.Context) error
 	// Transactions are those of the cluster. Nil: there are none.
@@ -212,6 +214,7 @@ func newServer(d Deps) *Server {
 			Broker: read.Extend(d.Broker), Now: now, Tracer: d.Tracer, RestBytes: int(limits.MaxInFlightBytes / 4),
 			Scans:  read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
 			Merges: read.MergePool{Bytes: int(max(limits.MaxInFlightBytes, read.MinMergePoolBytes))}, Mirrors: copies,
+			AwaitMetadata: d.AwaitMetadata,
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,

@@ -48,3 +48,10 @@ func (s *Server) parseAck(token string) (group.Ack, error) {
 	}
 	return ack, err
 }
+
+// passesRewind reports whether an offset that was read as of a rewind is beyond a later one. An ack with such an offset
+// covers lost records, and gets the generation beforeTakeover too.
+func (s *Server) passesRewind(tp group.TopicPartition, asOf, offset int64) bool {
+	t, err := s.broker.Topic(tp.Topic)
+	return err == nil && s.broker.TopicLimits(t).Takeovers.Rewinds.Resume(asOf, tp.Partition, offset) != offset
+}

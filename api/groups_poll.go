@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -113,6 +114,9 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 	if err := s.authorizeAcks(member.Who, p, acks); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(acks, func(a coordinator.Acked) bool { return s.passesRewind(a.TopicPartition, a.AsOf, a.Offset) }) {
+		p.ack.Generation = beforeTakeover
+	}
 	for {
 		if err := member.Check(s.authz); err != nil {
 			return err
@@ -159,7 +163,7 @@ func (p *pollParams) fenced(err error) error {
 	if p.ack != nil && (errors.Is(err, group.ErrIllegalGeneration) || errors.Is(err, group.ErrUnknownMember)) {
 		why := "the ack belongs to generation " + strconv.Itoa(int(p.ack.Generation)) + " and the group has rebalanced since"
 		if p.ack.Generation == beforeTakeover {
-			why = "the ack is from before the promotion of this cluster"
+			why = "the ack is from before the promotion of this cluster, or covers records that were lost when the log was rewound"
 		}
 		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: why + ": poll without ack; " +
 			"unacknowledged records are redelivered to the partition's new owner"}
@@ -179,7 +183,7 @@ func (s *Server) acked(ack *group.Ack) (list []coordinator.Acked) {
 		}
 		list = append(list, coordinator.Acked{
 			TopicPartition: group.TopicPartition{Topic: t.Name, Partition: n.Partition},
-			From:           n.From, Offset: n.Offset, TopicID: n.Topic,
+			From:           n.From, Offset: n.Offset, TopicID: n.Topic, AsOf: max(ack.AsOf, group.BeforeRewinds),
 		})
 	}
 	return list

@@ -163,7 +163,7 @@ func (g *groupPage) finish() {
 	gaps := g.group.TakeGaps()
 	b := g.appendMissed(append(g.out.Buf.B, ']'), gaps)
 	if g.hasRecords || len(gaps) > 0 {
-		ack := group.Ack{Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation}
+		ack := group.Ack{Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation, AsOf: g.group.AsOf()}
 		ack.Next, ack.Runs = g.group.Delivered()
 		if o := g.s.ext.acks; o == nil || !o.OrderedAcks() {
 			ack.Runs = nil

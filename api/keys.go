@@ -76,6 +76,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.reads.Confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
 		return err
 	}
+	setAsOf(w.Header(), s.broker.TopicLimits(t).Takeovers.Latest())
 	for range keyReadTries {
 		at, err := s.reads.FindKey(r.Context(), t.Name, p, key)
 		if denied := middleware.Reauthorize(w, r); denied != nil {
@@ -201,6 +202,10 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	asOf, err := s.parseAsOf(r)
+	if err != nil {
+		return err
+	}
 	t, err := s.broker.Topic(name)
 	if err == nil && s.replayer.Knows(w, r) {
 		err = server.ErrUnknownTopic // as for the first attempt
@@ -238,7 +243,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	appended, err := s.writer.DeleteKey(r.Context(), &write.Single{
 		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, tombstone.Headers),
-		RecordAppend: partition.RecordAppend{
+		AsOf: asOf, History: &to.Limits.Takeovers, RecordAppend: partition.RecordAppend{
 			Key: key, Headers: tombstone.Headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
 			IdempotencyKey: to.IdempotencyKey, Owner: to.Owner,
 		},

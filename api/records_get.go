@@ -128,7 +128,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if !one.found {
 		return s.hiddenRecord(r.Context(), t, number, offset, one, offsets)
 	}
-	tag := rangeTag(t.ID, number, itoa(offset), response.JSON)
+	tag := rangeTag(t.ID, number, s.offsetsTag(t, number, itoa(offset), offset), response.JSON)
 	setReadHeaders(w.Header())
 	s.allowCaching(w.Header(), t, one.topicID)
 	s.writeRecord(w, r, t.Name, number, &one.rec, one.form, tag)

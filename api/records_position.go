@@ -108,7 +108,11 @@ func (rn *renderer) appendMissed(dst []byte, gaps []read.Gap) []byte {
 
 func (rn *renderer) appendGap(dst []byte, gap read.Gap) []byte {
 	dst = appendNumber(rn.openPartition(dst, gap.Topic, gap.Partition), `,"offset":`, gap.From)
-	return append(appendNumber(dst, `,"log_start_offset":`, gap.LogStart), '}')
+	dst = appendNumber(dst, `,"log_start_offset":`, gap.LogStart)
+	if gap.RewoundFrom != 0 {
+		dst = appendNumber(dst, `,"rewound_from":`, gap.RewoundFrom)
+	}
+	return append(dst, '}')
 }
 
 const (

@@ -141,8 +141,9 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	defer reader.Close()
 	setReadHeaders(w.Header())
+	setAsOf(w.Header(), reader.AsOf())
 	// A decoded range changes with the registry and the caller's permissions.
-	if p.closedRange() && !p.Searches() && p.Decoder == nil && p.Order == read.RoundRobin {
+	if p.closedRange() && !p.Searches() && p.Decoder == nil && p.Order == read.RoundRobin && !reader.Rewound() {
 		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {
 			return err
 		}
@@ -193,7 +194,7 @@ func (s *Server) cacheRange(w http.ResponseWriter, r *http.Request, p *readParam
 	if compacted := s.allowCaching(w.Header(), t, p.topicID); compacted {
 		return false, nil
 	}
-	tag := rangeTag(t.ID, p.Partition, itoa(p.Offset)+"-"+itoa(p.End), p.format)
+	tag := rangeTag(t.ID, p.Partition, s.offsetsTag(t, p.Partition, itoa(p.Offset)+"-"+itoa(p.End), p.End-1), p.format)
 	w.Header()["Etag"] = []string{tag}
 	if notModified = request.MatchesETag(r.Header["If-None-Match"], tag); notModified {
 		w.WriteHeader(http.StatusNotModified)

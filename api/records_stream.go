@@ -107,6 +107,9 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	if p.format.IsBare() {
 		w.Header()["Trailer"] = []string{st.trailerName()}
 	}
+	if !p.format.IsBare() && reader.Rewound() { // before the new records, which have offsets that the client has seen
+		st.reportGaps()
+	}
 	n, err := st.next()
 	if r.Method == http.MethodHead && (n > 0 || err == nil) {
 		st.Start() // HEAD does not wait for records

@@ -101,6 +101,10 @@ func (st *stream) reportGapsInHeaders() {
 	if len(gaps) > 0 && st.Format != response.Value && !st.p.Clamp { // few readers of a file see a header
 		st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "records of %s/%d were deleted before they were read; "+
 			"start again, or accept that with clamp=true", gaps[0].Topic, gaps[0].Partition)
+		if g := gaps[0]; g.RewoundFrom != 0 {
+			st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "%s/%d was rewound from offset %d to %d; "+
+				"start again, or continue at its first new record with clamp=true", g.Topic, g.Partition, g.RewoundFrom, g.From)
+		}
 	}
 	st.addMissedHeaders(st.W.Header(), gaps, st.Started)
 	if !st.Started {
@@ -204,7 +208,10 @@ func (st *stream) control(name, reason string) {
 		b = append(append(append(b, `"reason":"`...), reason...), `",`...)
 	}
 	b = st.appendSearch(st.appendPositions(b, allPositions))
-	if st.p.Live || name == "end" {
+	if st.scope == read.OnePartition && !st.Format.IsEventStream() { // an offset alone cannot reveal a rewind
+		b = append(st.reader.AppendCursor(append(b, `,"cursor":"`...)), '"')
+	}
+	if st.p.Live || name == "end" || st.reader.Rewound() {
 		b = st.appendMissed(b, st.reader.TakeGaps())
 	}
 	st.Buf.B = append(b, '}')

@@ -195,7 +195,7 @@ func (p *writeRequest) addDelay(ctx context.Context, s *Server, topic string) er
 // single describes the write of the record from readRecord. The caller sets its Partition.
 func (p *writeRequest) single(topic string) write.Single {
 	timestamp := write.SingleTimestamp(&recordjson.Record{Timestamp: p.timestamp, Exact: p.exact})
-	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, RecordAppend: partition.RecordAppend{
+	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, AsOf: p.AsOf, History: &p.Limits.Takeovers, RecordAppend: partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.TTL.Stored(p.headers, p.key, p.body, p.Now), Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
 		Producer: p.Producer, IdempotencyKey: p.IdempotencyKey, BodyHash: p.hash, Owner: p.Owner,
 	}}
@@ -340,6 +340,9 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 		return partitionRequired("expect_offset", "expect_offset is a condition on one partition")
 	case p.Cond.Fence != nil:
 		return partitionRequired("fence", "fence is a condition on one partition")
+	}
+	if err := p.readAsOf(s, r); err != nil {
+		return err
 	}
 	return p.Encoding.Check()
 }

@@ -228,7 +228,7 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 		for _, n := range s.acked(&ack) {
 			a.From[n.TopicPartition] = n.From
 			a.Commits = append(a.Commits, coordinator.Committed{
-				TopicPartition: n.TopicPartition, Commit: group.Commit{Offset: n.Offset, LeaderEpoch: -1, TopicID: n.TopicID},
+				TopicPartition: n.TopicPartition, Commit: group.Commit{Offset: n.Offset, LeaderEpoch: -1, TopicID: n.TopicID, AsOf: n.AsOf},
 			})
 		}
 	case c.Ack == nil && c.Records == nil && c.Group != nil && len(c.Offsets) > 0 && len(c.Offsets) <= group.MaxAckPartitions:
@@ -266,6 +266,9 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 	for i := range a.Commits {
 		if err := s.requireAcked(who, a.Commits[i].Topic); err != nil {
 			return nil, err
+		}
+		if o := &a.Commits[i]; c.Ack != nil && s.passesRewind(o.TopicPartition, o.AsOf, o.Offset) {
+			a.Committer.Generation = beforeTakeover
 		}
 	}
 	var err error

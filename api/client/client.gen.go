@@ -2122,7 +2122,7 @@ type GroupPage struct {
 	// Member The member ID. Send it with the next poll.
 	Member string `json:"member"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// MissedAck Present instead of `ack` if there is `missed` but no record. Send it as the `ack` of the next poll. Otherwise the following polls report the same ranges.
@@ -2752,7 +2752,7 @@ type MirrorVerifySummary struct {
 	Partitions int32 `json:"partitions"`
 }
 
-// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
+// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 type Missed = []struct {
 	// LogStartOffset The offset at which the read continued.
 	LogStartOffset int64 `json:"log_start_offset"`
@@ -3813,7 +3813,7 @@ type RecordPage struct {
 	LastStableOffset *Offset `json:"last_stable_offset,omitempty"`
 	LogStartOffset   Offset  `json:"log_start_offset"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// More Whether more records were available when the page was created.
@@ -4597,7 +4597,7 @@ type TopicPage struct {
 	// Cursor Pass as `cursor` to continue the read.
 	Cursor string `json:"cursor"`
 
-	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers.
+	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 	Missed *Missed `json:"missed,omitempty"`
 
 	// More Whether more records were available when the page was created.
@@ -5098,6 +5098,9 @@ type Limit = int64
 
 // Linearizable defines model for Linearizable.
 type Linearizable = bool
+
+// LogAsOf defines model for LogAsOf.
+type LogAsOf = string
 
 // LogHeader defines model for LogHeader.
 type LogHeader = string
@@ -5615,6 +5618,9 @@ type ProduceBatchParams struct {
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
+
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
@@ -5688,6 +5694,9 @@ type DeleteKeyParams struct {
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
 	LogHop *DeleteKeyParamsLogHop `json:"Log-Hop,omitempty"`
@@ -5809,6 +5818,9 @@ type PutKeyParams struct {
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
@@ -5997,6 +6009,9 @@ type ReadPartitionParams struct {
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
+
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
 	LogHop *ReadPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
@@ -6096,6 +6111,9 @@ type ProduceToPartitionParams struct {
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
@@ -6391,6 +6409,9 @@ type ProduceRecordParams struct {
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
@@ -12464,15 +12485,26 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 			req.Header.Set("If-Match", headerParam8)
 		}
 
-		if params.IfNoneMatch != nil {
+		if params.LogAsOf != nil {
 			var headerParam9 string
 
-			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("If-None-Match", headerParam9)
+			req.Header.Set("Log-As-Of", headerParam9)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam10 string
+
+			headerParam10, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam10)
 		}
 
 	}
@@ -12778,26 +12810,37 @@ func NewDeleteKeyRequest(server string, topic TopicName, key string, params *Del
 			req.Header.Set("If-Match", headerParam0)
 		}
 
-		if params.LogHop != nil {
+		if params.LogAsOf != nil {
 			var headerParam1 string
 
-			headerParam1, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam1, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Log-Hop", headerParam1)
+			req.Header.Set("Log-As-Of", headerParam1)
+		}
+
+		if params.LogHop != nil {
+			var headerParam2 string
+
+			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("Log-Hop", headerParam2)
 		}
 
 		if params.Prefer != nil {
-			var headerParam2 string
+			var headerParam3 string
 
-			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Prefer", headerParam2)
+			req.Header.Set("Prefer", headerParam3)
 		}
 
 	}
@@ -13251,59 +13294,70 @@ func NewPutKeyRequestWithBody(server string, topic TopicName, key string, params
 			req.Header.Set("If-Match", headerParam0)
 		}
 
-		if params.IfNoneMatch != nil {
+		if params.LogAsOf != nil {
 			var headerParam1 string
 
-			headerParam1, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam1, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("If-None-Match", headerParam1)
+			req.Header.Set("Log-As-Of", headerParam1)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam2 string
+
+			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam2)
 		}
 
 		if params.LogHeader != nil {
-			var headerParam2 string
+			var headerParam3 string
 
-			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "Log-Header", *params.LogHeader, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Log-Header", *params.LogHeader, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Log-Header", headerParam2)
+			req.Header.Set("Log-Header", headerParam3)
 		}
 
 		if params.IdempotencyKey != nil {
-			var headerParam3 string
+			var headerParam4 string
 
-			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Idempotency-Key", *params.IdempotencyKey, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam4, err = runtime.StyleParamWithOptions("simple", false, "Idempotency-Key", *params.IdempotencyKey, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Idempotency-Key", headerParam3)
+			req.Header.Set("Idempotency-Key", headerParam4)
 		}
 
 		if params.LogHop != nil {
-			var headerParam4 string
+			var headerParam5 string
 
-			headerParam4, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam5, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Log-Hop", headerParam4)
+			req.Header.Set("Log-Hop", headerParam5)
 		}
 
 		if params.Prefer != nil {
-			var headerParam5 string
+			var headerParam6 string
 
-			headerParam5, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam6, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Prefer", headerParam5)
+			req.Header.Set("Prefer", headerParam6)
 		}
 
 	}
@@ -14236,26 +14290,37 @@ func NewReadPartitionRequest(server string, topic TopicName, partition Partition
 			req.Header.Set("If-None-Match", headerParam1)
 		}
 
-		if params.LogHop != nil {
+		if params.LogAsOf != nil {
 			var headerParam2 string
 
-			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam2, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Log-Hop", headerParam2)
+			req.Header.Set("Log-As-Of", headerParam2)
+		}
+
+		if params.LogHop != nil {
+			var headerParam3 string
+
+			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Log-Hop", *params.LogHop, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("Log-Hop", headerParam3)
 		}
 
 		if params.Prefer != nil {
-			var headerParam3 string
+			var headerParam4 string
 
-			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam4, err = runtime.StyleParamWithOptions("simple", false, "Prefer", *params.Prefer, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("Prefer", headerParam3)
+			req.Header.Set("Prefer", headerParam4)
 		}
 
 	}
@@ -14575,15 +14640,26 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 			req.Header.Set("If-Match", headerParam8)
 		}
 
-		if params.IfNoneMatch != nil {
+		if params.LogAsOf != nil {
 			var headerParam9 string
 
-			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("If-None-Match", headerParam9)
+			req.Header.Set("Log-As-Of", headerParam9)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam10 string
+
+			headerParam10, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam10)
 		}
 
 	}
@@ -15847,15 +15923,26 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 			req.Header.Set("If-Match", headerParam8)
 		}
 
-		if params.IfNoneMatch != nil {
+		if params.LogAsOf != nil {
 			var headerParam9 string
 
-			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			headerParam9, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
 			if err != nil {
 				return nil, err
 			}
 
-			req.Header.Set("If-None-Match", headerParam9)
+			req.Header.Set("Log-As-Of", headerParam9)
+		}
+
+		if params.IfNoneMatch != nil {
+			var headerParam10 string
+
+			headerParam10, err = runtime.StyleParamWithOptions("simple", false, "If-None-Match", *params.IfNoneMatch, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("If-None-Match", headerParam10)
 		}
 
 	}
@@ -21452,6 +21539,7 @@ func (r AlterQuotaResponse) ContentType() string {
 // ReadTopicsResponse200Headers the declared response headers of an HTTP 200 response for ReadTopics
 type ReadTopicsResponse200Headers struct {
 	CacheControl     *string
+	LogAsOf          *int64
 	LogCursor        *string
 	LogMissed        *string
 	LogMissedOmitted *int
@@ -23480,6 +23568,7 @@ func (r DeleteKeyResponse) ContentType() string {
 type GetKeyResponse200Headers struct {
 	CacheControl      *string
 	ETag              *string
+	LogAsOf           *int64
 	LogHeader         *string
 	LogHeadersOmitted *int
 	LogKey            *string
@@ -23633,6 +23722,7 @@ func (r GetKeyResponse) ContentType() string {
 type HeadKeyResponse200Headers struct {
 	CacheControl      *string
 	ETag              *string
+	LogAsOf           *int64
 	LogHeader         *string
 	LogHeadersOmitted *int
 	LogKey            *string
@@ -24985,6 +25075,7 @@ func (r TrimPartitionResponse) ContentType() string {
 type ReadPartitionResponse200Headers struct {
 	CacheControl     *string
 	ETag             *string
+	LogAsOf          *int64
 	LogHighWatermark *int
 	LogLeader        *string
 	LogMissed        *string
@@ -26301,6 +26392,7 @@ func (r BeginPartitionRestoreResponse) ContentType() string {
 // ReadTopicResponse200Headers the declared response headers of an HTTP 200 response for ReadTopic
 type ReadTopicResponse200Headers struct {
 	CacheControl     *string
+	LogAsOf          *int64
 	LogCursor        *string
 	LogMissed        *string
 	LogMissedOmitted *int
@@ -33514,6 +33606,13 @@ func ParseReadTopicsResponse(rsp *http.Response) (*ReadTopicsResponse, error) {
 			}
 			headers.CacheControl = &value
 		}
+		if values := rsp.Header.Values("Log-As-Of"); len(values) > 0 {
+			var value int64
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-As-Of", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			}
+			headers.LogAsOf = &value
+		}
 		if values := rsp.Header.Values("Log-Cursor"); len(values) > 0 {
 			var value string
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Cursor", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
@@ -35566,6 +35665,13 @@ func ParseGetKeyResponse(rsp *http.Response) (*GetKeyResponse, error) {
 			}
 			headers.ETag = &value
 		}
+		if values := rsp.Header.Values("Log-As-Of"); len(values) > 0 {
+			var value int64
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-As-Of", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			}
+			headers.LogAsOf = &value
+		}
 		if values := rsp.Header.Values("Log-Header"); len(values) > 0 {
 			var value string
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Header", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
@@ -35732,6 +35838,13 @@ func ParseHeadKeyResponse(rsp *http.Response) (*HeadKeyResponse, error) {
 				return nil, err
 			}
 			headers.ETag = &value
+		}
+		if values := rsp.Header.Values("Log-As-Of"); len(values) > 0 {
+			var value int64
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-As-Of", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			}
+			headers.LogAsOf = &value
 		}
 		if values := rsp.Header.Values("Log-Header"); len(values) > 0 {
 			var value string
@@ -37381,6 +37494,13 @@ func ParseReadPartitionResponse(rsp *http.Response) (*ReadPartitionResponse, err
 			}
 			headers.ETag = &value
 		}
+		if values := rsp.Header.Values("Log-As-Of"); len(values) > 0 {
+			var value int64
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-As-Of", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			}
+			headers.LogAsOf = &value
+		}
 		if values := rsp.Header.Values("Log-High-Watermark"); len(values) > 0 {
 			var value int
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-High-Watermark", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
@@ -39014,6 +39134,13 @@ func ParseReadTopicResponse(rsp *http.Response) (*ReadTopicResponse, error) {
 				return nil, err
 			}
 			headers.CacheControl = &value
+		}
+		if values := rsp.Header.Values("Log-As-Of"); len(values) > 0 {
+			var value int64
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-As-Of", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			}
+			headers.LogAsOf = &value
 		}
 		if values := rsp.Header.Values("Log-Cursor"); len(values) > 0 {
 			var value string

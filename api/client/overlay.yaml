@@ -8,3 +8,6 @@ actions:
   - description: So was this one.
     target: $.paths['/v1/transactions'].post.parameters
     remove: true
+  - description: The elements of Missed were released as an anonymous struct, whose fields are part of its identity.
+    target: $.components.schemas.Missed.items.properties.rewound_from
+    remove: true

@@ -50,6 +50,7 @@ const (
 	kindRaiseEpochs
 	kindCopyProducers
 	kindFixReplication
+	kindRewindLog
 	kindEnd
 )
 
@@ -88,6 +89,7 @@ var commands = [kindEnd]struct {
 	kindRaiseEpochs:         {StandbyVersion, func() Command { return new(RaiseEpochs) }},
 	kindCopyProducers:       {StandbyVersion, func() Command { return new(CopyProducers) }},
 	kindFixReplication:      {fixReplicationVersion, func() Command { return new(FixReplication) }},
+	kindRewindLog:           {rewindVersion, func() Command { return new(RewindLog) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -59,6 +59,7 @@ func everyCommand() []Command {
 		&RetireTopic{ID: id, Description: []byte{1}},
 		&RaiseEpochs{ID: id, Epoch: 3, Emptied: []int32{1}},
 		&FixReplication{ID: id},
+		&RewindLog{TopicID: id, Partition: 1, PartitionEpoch: 2, Leader: 3, End: 4, MinID: 5, DropsLater: true},
 		&CopyProducers{RestoreProducers{Next: 2, Names: []Producer{{Name: "a", ID: 1, ExpiresMs: 3}}}},
 		&Batch{},
 	}
@@ -151,6 +152,8 @@ func genCommand(t *rapid.T) Command {
 		return &CreateTopic{ID: id, Name: name, Assignments: lists.Draw(t, "lists"), RFExplicit: rapid.Bool().Draw(t, "rf")}
 	case kindDeleteTopic:
 		return &DeleteTopic{ID: id}
+	case kindRewindLog:
+		return &RewindLog{TopicID: id, Partition: small("p"), PartitionEpoch: small("epoch"), Leader: node.Draw(t, "leader"), End: int64(small("end"))}
 	case kindFixReplication:
 		return &FixReplication{ID: id}
 	case kindRaiseEpochs:

@@ -3,8 +3,8 @@ package meta
 // commandVersion is the newest command version that this release reads. A release that adds fields or changes
 // their meaning increments it, and still reads the older versions. Version 2 added reassignment throttles, 3
 // Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, 7 the restore of one topic, and 8 Batch.
-// Version 5 changes no command, but signals that every node supports transactions. Version 9 added preparation
-// and FixReplication.
+// Version 5 changes no command, but signals that every node supports transactions. Version 9 added preparation,
+// FixReplication and RewindLog.
 const commandVersion = 9
 
 // firstVersion is the command version that is used until the cluster agrees on a newer one. Every release
@@ -42,6 +42,9 @@ const StandbyVersion = 8
 
 // fixReplicationVersion is the first version with FixReplication.
 const fixReplicationVersion = 9
+
+// rewindVersion is the first version with RewindLog.
+const rewindVersion = 9
 
 // The space and key of the entry that stores the cluster's agreed command version.
 const (

@@ -3,14 +3,17 @@ package backup
 import (
 	"cmp"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -24,6 +27,7 @@ type offsetRecord struct {
 	topicID  [16]byte // zero in older records
 	deleted  bool
 	hasEpoch bool  // only Kafka consumers commit a leader epoch
+	asOf     int64 // as in group.Commit
 	at       int64 // offset of the record
 	time     int64 // its timestamp
 }
@@ -60,6 +64,7 @@ func eachOffset(batch []byte, fn func(*offsetRecord)) error {
 				Offset:         value.Offset, Metadata: value.Metadata, Mirrored: group.IsMirrored(&value),
 			},
 			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, hasEpoch: value.LeaderEpoch >= 0, at: r.Offset, time: r.Timestamp,
+			asOf: group.AsOf(&value),
 		})
 	}
 	return reader.Err()
@@ -77,6 +82,7 @@ type offsetsLog struct {
 	losses *losses
 	frozen map[offsetKey]bool
 	taken  func(o, replaced *offsetRecord) // may be nil, as may replaced
+	resume func(*offsetRecord)             // see resumer; may be nil
 }
 
 func (l *offsetsLog) apply(batch []byte, h *record.Header) error {
@@ -92,6 +98,9 @@ func (l *offsetsLog) apply(batch []byte, h *record.Header) error {
 		return nil
 	}
 	return eachOffset(batch, func(o *offsetRecord) {
+		if l.resume != nil {
+			l.resume(o)
+		}
 		if h.Transactional() {
 			l.undecided[h.ProducerID] = append(l.undecided[h.ProducerID], o)
 		} else if o.at < l.point {
@@ -124,6 +133,19 @@ func (l *offsetsLog) take(o *offsetRecord) {
 	}
 }
 
+// resumer returns a function that applies the cluster's rewinds to an offset, also in a deleted topic. It must precede a
+// restore, after which the offset counts as read after all of them.
+func (t *taking) resumer() func(*offsetRecord) {
+	rewinds := spaces.Rewinds(t.m.entries())
+	return func(o *offsetRecord) {
+		id := o.topicID
+		if topic := t.byName[o.Topic]; id == [16]byte{} && topic != nil {
+			_, _ = hex.Decode(id[:], []byte(strings.ReplaceAll(topic.ID, "-", ""))) // a malformed id has no rewinds
+		}
+		o.Offset = rewinds[id].Resume(o.asOf, o.Partition, o.Offset)
+	}
+}
+
 // groups returns what the groups had committed at the cut. lost may be nil.
 func (t *taking) groups(lost *losses) (list []Group, err error) {
 	topic := t.byName[offsetsTopic]
@@ -131,10 +153,11 @@ func (t *taking) groups(lost *losses) (list []Group, err error) {
 		return nil, nil
 	}
 	groups, recreated := map[string][]client.GroupOffset{}, map[string][]string{}
+	resume := t.resumer()
 	for _, l := range topic.logs {
 		log := offsetsLog{
 			point: l.pinnedAt, offsets: map[offsetKey]*offsetRecord{}, undecided: map[int64][]*offsetRecord{},
-			losses: lost, frozen: map[offsetKey]bool{},
+			losses: lost, frozen: map[offsetKey]bool{}, resume: resume,
 		}
 		if t.point != nil && len(t.point.deleted) > 0 {
 			log.taken = t.point.noteOffset

@@ -94,15 +94,19 @@ func (r *restoring) fits(ctx context.Context) error {
 // checkSupport rejects a node whose release would store a part of the backup but ignore it.
 // A node that supports a format checks the rest of its cluster itself.
 func (r *restoring) checkSupport(ctx context.Context) error {
-	entries := make([]spaces.Entry, len(r.m.Cluster.Entries))
-	for i, e := range r.m.Cluster.Entries {
-		entries[i] = spaces.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
-	}
-	needs := spaces.Needs(entries)
+	needs := spaces.Needs(r.m.entries())
 	if names := slices.Sorted(maps.Keys(r.m.Cluster.Configs)); len(names) > 0 {
 		needs = append(needs, spaces.Need{Format: format.NodeDefaults, Contents: fmt.Sprintf("cluster-wide configs %v", names)})
 	}
 	return r.require(ctx, needs...)
+}
+
+func (m *Manifest) entries() []spaces.Entry {
+	entries := make([]spaces.Entry, len(m.Cluster.Entries))
+	for i, e := range m.Cluster.Entries {
+		entries[i] = spaces.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
+	}
+	return entries
 }
 
 func (r *restoring) require(ctx context.Context, needs ...spaces.Need) error {

@@ -172,7 +172,7 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 
 // previousGroups omits the offsets in deleted topics, and starts re-created ones at their beginning.
 func (t *taking) previousGroups(previous *previousPoint, partition int32) (groups []Group) {
-	same := map[string]bool{}
+	same, resume := map[string]bool{}, t.resumer()
 	for _, old := range previous.manifest.Cluster.Topics {
 		same[old.Name] = t.byName[old.Name] != nil && t.byName[old.Name].ID == old.ID
 	}
@@ -184,7 +184,9 @@ func (t *taking) previousGroups(previous *previousPoint, partition int32) (group
 		var recreated []string
 		for _, o := range old.Offsets {
 			if same[o.Topic] {
-				g.Offsets = append(g.Offsets, o)
+				stored := offsetRecord{GroupOffset: o, asOf: previous.manifest.Began.UnixMilli()}
+				resume(&stored)
+				g.Offsets = append(g.Offsets, stored.GroupOffset)
 			} else if t.byName[o.Topic] != nil && !o.Mirrored {
 				recreated = append(recreated, o.Topic)
 			}

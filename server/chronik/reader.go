@@ -73,6 +73,12 @@ func (r *reader) partition(ctx context.Context, p part) error {
 		if err != nil {
 			return err
 		}
+		request.AsOf = got.AsOf
+		if got.Rewind != nil {
+			request.Offset, p.end = got.Rewind.Offset, min(p.end, got.HighWatermark)
+			r.sink.progress.clear()
+			printWarnings(r.streams, got.Rewind.Error())
+		}
 		end := int64(-1)
 		if !r.cmd.Follow {
 			end = p.end

@@ -49,7 +49,7 @@ func (c ConsumeCmd) query(from start) (url.Values, error) {
 }
 
 // search prints what the nodes find. When the answer breaks off it goes on where
-// that was, and prints nothing twice. A read of one partition resumes by offset, so it needs topicID.
+// that was, and prints nothing twice. A read of one partition may resume by offset, so it needs topicID.
 func (r *reader) search(ctx context.Context, topicID string) error {
 	query, err := r.cmd.query(r.start)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *searcher) line(l *client.Line) error {
 		for _, name := range []string{"offset", "from", "tail"} {
 			s.query.Del(name)
 		}
-		if s.r.cmd.Partition >= 0 {
+		if s.r.cmd.Partition >= 0 && place.Cursor == "" {
 			s.query.Set("offset", strconv.FormatInt(place.NextOffset, 10))
 		} else {
 			s.query.Set("cursor", place.Cursor)
@@ -126,6 +126,9 @@ func (s *searcher) line(l *client.Line) error {
 		}
 		for _, missed := range *cmp.Or(place.Missed, &[]client.Missed{}) {
 			missed.Topic = cmp.Or(missed.Topic, s.r.cmd.Topics[0])
+			if missed.RewoundFrom != 0 { // new records have the offsets of printed ones
+				s.printed[missed.TopicPartition] = missed.Offset
+			}
 			s.r.sink.progress.clear()
 			printWarnings(s.r.streams, missed.Error())
 		}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -26,6 +27,8 @@ type FetchRequest struct {
 	Uncommitted bool
 	// Linearizable makes the leader confirm first that it still leads.
 	Linearizable bool
+	// AsOf is that of the Fetched that has returned Offset. With it, the fetch notices if the log was rewound since.
+	AsOf int64
 }
 
 // Fetched is what a Fetch found.
@@ -36,6 +39,9 @@ type Fetched struct {
 	// Next is the offset to go on at; HighWatermark and LogStart are the
 	// partition's when the answer began.
 	Next, HighWatermark, LogStart int64
+	// AsOf is for the next request. Rewind is nil unless the fetch has moved back to Rewind.Offset.
+	AsOf   int64
+	Rewind *Missed
 }
 
 // Fetch reads from one partition.
@@ -61,6 +67,9 @@ func (c *Client) Fetch(ctx context.Context, f FetchRequest) (Fetched, error) {
 		return Fetched{}, err
 	}
 	req.Header.Set("Accept", batchType)
+	if f.AsOf != 0 {
+		req.Header.Set(asOf, strconv.FormatInt(f.AsOf, 10))
+	}
 	resp, err := c.do(req)
 	if err != nil {
 		return Fetched{}, err
@@ -69,6 +78,12 @@ func (c *Client) Fetch(ctx context.Context, f FetchRequest) (Fetched, error) {
 	got := Fetched{
 		HighWatermark: headerOffset(resp.Header, "Log-High-Watermark", -1),
 		LogStart:      headerOffset(resp.Header, "Log-Start-Offset", 0),
+		AsOf:          headerOffset(resp.Header, asOf, 1), // 1 is before every rewind
+	}
+	var missed Missed
+	if json.Unmarshal([]byte(resp.Header.Get("Log-Missed")), &missed) == nil && missed.RewoundFrom != 0 {
+		missed.Topic = f.Topic
+		got.Rewind, f.Offset = &missed, missed.Offset
 	}
 	got.Batches, err = readAll(resp.Body)
 	got.Next = headerOffset(resp.Header, nextOffset, headerOffset(resp.Trailer, nextOffset, -1))
@@ -99,6 +114,9 @@ func offsetAfter(batches []byte, from int64) (int64, error) {
 
 // nextOffset is the header, or trailer, that says where to go on.
 const nextOffset = "Log-Next-Offset"
+
+// asOf is the header that says which rewinds an offset reflects.
+const asOf = "Log-As-Of"
 
 func partitionPath(topic string, partition int32, what string) string {
 	return Path("topics", topic, "partitions", strconv.Itoa(int(partition)), what)

@@ -141,16 +141,23 @@ type GroupPage struct {
 	MissedAck string   `json:"missed_ack,omitempty"`
 }
 
-// Missed is a range of offsets that retention or a trim deleted before it was read.
+// Missed is a range of offsets that retention or a trim deleted before it was read, or the notice of a rewind.
 // [GroupHandle.Consume], [TopicHandle.Read] and [TopicHandle.Follow] pass it to [AppOptions.OnError]: use [errors.As].
 type Missed struct {
 	TopicPartition
 	Offset         int64 `json:"offset"`           // the first missing offset
 	LogStartOffset int64 `json:"log_start_offset"` // where the read continues
+	// RewoundFrom is not 0 if a recovery or a restore has lost the records from Offset up to it, which were already read.
+	// New records have their offsets, and the read continues at the first of them.
+	RewoundFrom int64 `json:"rewound_from,omitempty"`
 }
 
 // Error describes the range.
 func (m Missed) Error() string {
+	if m.RewoundFrom != 0 {
+		return fmt.Sprintf("%s/%d was rewound: offsets %d to %d were lost after they were read, and new records get them",
+			m.Topic, m.Partition, m.Offset, m.RewoundFrom-1)
+	}
 	return fmt.Sprintf("offsets %d to %d of %s/%d were deleted before they were read", m.Offset, m.LogStartOffset-1, m.Topic, m.Partition)
 }
 

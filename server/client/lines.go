@@ -22,7 +22,7 @@ type Line struct {
 // Place is the position of a read, from which another read can resume.
 type Place struct {
 	Reason     string   `json:"reason"`      // of the end: tail, end, limit, or one to come back after
-	Cursor     string   `json:"cursor"`      // of a topic
+	Cursor     string   `json:"cursor"`      // empty for a partition at a node of release 0.5.0
 	NextOffset int64    `json:"next_offset"` // of a partition
 	Search     Searched `json:"search"`
 	// Missed is nil unless records were deleted before the read reached them. Only a read of several topics sets their

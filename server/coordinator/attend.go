@@ -33,6 +33,7 @@ type Acked struct {
 	From, Offset int64 // as in group.Next
 	// TopicID is that of the topic; zero: of the one that has the name.
 	TopicID [16]byte `json:",omitzero"`
+	AsOf    int64    `json:",omitempty"` // as in group.Commit
 }
 
 // Seat is where a hosted member sits. Without an assignment it has none yet:
@@ -49,6 +50,10 @@ type Seat struct {
 	// Starts has an element for each of Assigned. Deleted records count as missed from that or the committed offset,
 	// whichever is higher, unless it is UnknownStart. It is nil if the offsets suffice, and from an older coordinator.
 	Starts []int64 `json:",omitempty"`
+	// Rewound has the committed offsets that are beyond a rewind, for which Assigned has the first new record. AsOf is
+	// the id of the latest rewind that Assigned reflects.
+	Rewound []Assigned `json:",omitempty"`
+	AsOf    int64      `json:",omitempty"`
 }
 
 // Assigned is a partition of a Seat.
@@ -133,7 +138,7 @@ func (s *shard) acknowledge(ctx context.Context, a *Attendance) error {
 			}
 		}
 		if n := (group.Next{From: x.From, Offset: x.Offset}); n.Follows(at) {
-			offsets[x.TopicPartition] = group.Commit{Offset: x.Offset, LeaderEpoch: -1, TopicID: x.TopicID}
+			offsets[x.TopicPartition] = group.Commit{Offset: x.Offset, LeaderEpoch: -1, TopicID: x.TopicID, AsOf: x.AsOf}
 		}
 	}
 	s.mu.Unlock()
@@ -211,6 +216,7 @@ func (s *shard) attend(id string, a *group.Attend) (Seat, <-chan struct{}, error
 		}
 		seat.Assigned = append(seat.Assigned, at)
 	}
+	s.resumeSeat(e, &seat)
 	if len(s.recreated(e, seat.Assigned)) > 0 {
 		return seat, nil, errRecreated
 	}

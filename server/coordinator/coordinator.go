@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/route"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/txn"
@@ -80,6 +81,8 @@ type Options struct {
 	IsRestoring func(server.TopicID) bool
 	// WasRestored reports whether a topic restore has created a topic. Optional.
 	WasRestored func(server.TopicID) bool
+	// Rewinds returns the unclean elections and restores of a topic. Optional.
+	Rewinds func(server.TopicID) *domain.Rewinds
 	// MirroredSince returns those of the topics on which a mirror copies a group's offsets, as in Front.Mirror.
 	// SourceOffsets reads these offsets now. Both are optional, but only together.
 	MirroredSince func(group string, topics []string) map[string]int64

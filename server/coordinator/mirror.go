@@ -255,7 +255,7 @@ func (s *shard) mirrorAndUnlock(e *entry, since map[string]int64, offsets []Comm
 	// Older commits that the source does not replace are marked too. A restore would give them a new time.
 	for tp, k := range e.offsets {
 		if _, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && !s.orphaned(&k) && !isStartMarker(&k.Commit) {
-			changed[tp] = k.Commit
+			changed[tp] = s.c.resumed(tp, k.Commit)
 		}
 	}
 	for _, o := range offsets {

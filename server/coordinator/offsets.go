@@ -76,6 +76,7 @@ func (s *shard) storeAndUnlock(e *entry, offsets map[group.TopicPartition]group.
 // beginStore writes offsets in one batch. It is called with mu held, and await must then be called without.
 func (s *shard) beginStore(e *entry, offsets map[group.TopicPartition]group.Commit) (await func() error, err error) {
 	s.setKnownPartitions(e, offsets)
+	s.c.setAsOf(offsets)
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare) // decides Seat.LastCommitted
 	var at int64
 	pending, err := s.Write(func(b *record.Builder, now int64) {
@@ -172,13 +173,19 @@ func (c *Coordinator) offsetsFor(ctx context.Context, who Committer) (offsetsVie
 		case isStartMarker(&k.Commit):
 			view.started[tp.Topic] = true
 		default:
+			stored := k.Offset
+			k.Commit = c.resumed(tp, k.Commit)
+			if k.Offset != stored && slices.Contains(reads, tp.Topic) { // the Kafka protocol has no field for this
+				c.o.Logger.Warn("the log was rewound, so a group continues at its first new record",
+					"group", who.Group, "topic", tp.Topic, "partition", tp.Partition, "committed", stored, "offset", k.Offset)
+			}
 			if k.Mirrored {
 				view.copied = append(view.copied, tp)
 			}
 			if _, ok := parseStart(k.Metadata); ok { // a restore may have raised the offset to the log start
 				k.Metadata = ""
 			}
-			k.Mirrored, k.KnownPartitions = false, 0 // so that a commit derived from this one counts as a client's
+			k.Mirrored, k.KnownPartitions, k.AsOf = false, 0, 0 // so that a commit derived from this one counts as a client's
 			view.commits[tp] = k.Commit
 		}
 	}

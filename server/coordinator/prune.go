@@ -47,6 +47,7 @@ func (s *shard) identified(
 // held.
 func (s *shard) committed(e *entry, tp group.TopicPartition) (group.Kept, bool) {
 	k, ok := e.offsets[tp]
+	k.Commit = s.c.resumed(tp, k.Commit)
 	return k, ok && !s.orphaned(&k)
 }
 

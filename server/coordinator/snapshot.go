@@ -139,7 +139,7 @@ func (s *shard) look(id string, first *least[committedAt]) (g groupMetrics, tota
 			return
 		}
 		topics[tp.Topic] = 0
-		first.add(committedAt{tp, k.Offset})
+		first.add(committedAt{tp, s.c.resumed(tp, k.Commit).Offset})
 		if losesPosition(&k) {
 			oldest = min(oldest, k.Since)
 		}

@@ -127,6 +127,7 @@ func (c *Coordinator) CommitIn(ctx context.Context, who Committer, in InTransact
 		return err
 	}
 	s.setKnownPartitions(e, offsets)
+	c.setAsOf(offsets)
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare)
 	var at int64
 	s.skipMarkers()

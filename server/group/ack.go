@@ -30,6 +30,7 @@ const (
 const (
 	ackUnordered    = 1  // token version without Runs, which older releases can read
 	ackOrdered      = 2  // token version with Runs
+	ackRewound      = 3  // AsOf and then a token of one of the other versions follow
 	ackSignatureLen = 16 // length of the signature in bytes
 	ackMinEntryLen  = 16 + 1 + 1 + 1
 	ackMinRunLen    = 1 + 1 + 1
@@ -58,6 +59,7 @@ type Ack struct {
 	Generation      int32
 	Next            []Next
 	Runs            []Run // the order in which the records were delivered; empty if unknown
+	AsOf            int64 // the id of the latest rewind that the offsets reflect, or 0
 }
 
 // Run is a sequence of records with consecutive offsets that were delivered one after another. They
@@ -106,6 +108,9 @@ func (a *Ack) Token(secret []byte) string {
 	b := []byte{ackUnordered}
 	if len(a.Runs) > 0 {
 		b[0] = ackOrdered
+	}
+	if a.AsOf != 0 {
+		b = append(binary.AppendUvarint([]byte{ackRewound}, uint64(a.AsOf)), b...)
 	}
 	b = appendText(b, a.Group)
 	b = appendText(b, a.MemberID)
@@ -168,6 +173,13 @@ func (a *Ack) Of(group, memberID string) error {
 }
 
 func decodeAck(b []byte) (a Ack, ok bool) {
+	if b[0] == ackRewound {
+		r := binread.New(b[1:])
+		a.AsOf = int64(r.UvarintMax(1<<63 - 1))
+		if b = r.Rest(); r.Failed() || a.AsOf == 0 || len(b) == 0 {
+			return a, false
+		}
+	}
 	if b[0] != ackUnordered && b[0] != ackOrdered {
 		return a, false
 	}

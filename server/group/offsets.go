@@ -31,6 +31,24 @@ type Commit struct {
 	// KnownPartitions is how many partitions of the topic are not new to the group, or 0 if that was not recorded.
 	// The coordinator sets it, and clients never see it.
 	KnownPartitions int32 `json:",omitempty"`
+	// AsOf is the id of the topic's latest rewind when Offset was read. For 0, the coordinator stores the current one.
+	AsOf int64 `json:",omitempty"`
+}
+
+// BeforeRewinds is the Commit.AsOf of an offset that was read before the first rewind. It is stored as 0.
+const BeforeRewinds = 1
+
+// asOfTag is the tagged field that holds Commit.AsOf, as a big-endian int64.
+const asOfTag = 10_002
+
+// AsOf returns Commit.AsOf of a decoded offset record.
+func AsOf(v *kmsg.OffsetCommitValue) (id int64) {
+	v.UnknownTags.Each(func(tag uint32, b []byte) {
+		if tag == asOfTag && len(b) == 8 {
+			id = int64(binary.BigEndian.Uint64(b))
+		}
+	})
+	return id
 }
 
 // mirroredTag is the empty tagged field that marks a mirrored offset's record. Kafka numbers its own tags
@@ -86,6 +104,10 @@ func (c *Commit) Value() []byte {
 		v.Version = 4
 		v.UnknownTags.Set(knownPartitionsTag, binary.BigEndian.AppendUint32(nil, uint32(c.KnownPartitions)))
 	}
+	if c.AsOf > BeforeRewinds {
+		v.Version = 4
+		v.UnknownTags.Set(asOfTag, binary.BigEndian.AppendUint64(nil, uint64(c.AsOf)))
+	}
 	v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp = c.Offset, c.LeaderEpoch, c.Metadata, c.At
 	return v.AppendTo(nil)
 }
@@ -127,7 +149,7 @@ func Parse(key, value []byte) (e Entry, ok bool, err error) {
 		}
 		e.Commit = &Commit{
 			Offset: v.Offset, LeaderEpoch: v.LeaderEpoch, Metadata: v.Metadata, At: v.CommitTimestamp, TopicID: v.TopicID,
-			Mirrored: IsMirrored(&v), KnownPartitions: knownPartitions(&v),
+			Mirrored: IsMirrored(&v), KnownPartitions: knownPartitions(&v), AsOf: AsOf(&v),
 		}
 		return e, true, nil
 	case 2:

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
@@ -35,6 +36,9 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		StoresMixedGroups: func() bool { return metadata.Allows(format.MixedGroups) },
 		IsRestoring: func(id server.TopicID) bool {
 			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()
+		},
+		Rewinds: func(id server.TopicID) *domain.Rewinds {
+			return n.broker.TopicLimits(server.Topic{ID: id}).Takeovers.Rewinds
 		},
 		WasRestored:   func(id server.TopicID) bool { return metadata.RestoreState(id) != 0 },
 		MirroredSince: func(id string, topics []string) map[string]int64 { return n.mirrors.MirroredSince(id, topics) },

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -159,6 +160,9 @@ func (n *Node) serve() {
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
 		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly, Takeovers: replicas.Takeovers,
+		AwaitMetadata: func(ctx context.Context) error {
+			return cmp.Or(metadata.AwaitCommitted(ctx), metadata.AwaitApplied(ctx))
+		},
 		CheckSuccessStatus: func(ctx context.Context) error {
 			return metadata.RequireFormat(ctx, format.SuccessStatus, errors.New("nodes of an older release would reject the URL"))
 		},

@@ -198,7 +198,7 @@ func TestStandbyReusesOffsetsSafely(t *testing.T) {
 	if ids := pushIDs(t, e.await(4)); ids["new"] == ids["lost"] {
 		t.Errorf("two records have the webhook-id %s", ids["new"])
 	}
-	current := readFromCursor(t, n, old, "new")
+	current := getPage(t, n, "topics/t/records?cursor="+old).want(t, "0:2>1 new").Cursor
 	readFromCursor(t, n, current, "")
 	wantProblem(t, call(t, source, "GET /v1/topics/t/records?cursor="+current, ""), http.StatusBadRequest, "promoted standby")
 }

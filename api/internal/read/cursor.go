@@ -53,7 +53,7 @@ import (
 // Earlier releases reject it, so it is written only if there are any, and only after all
 // nodes are upgraded.
 //
-// After the promotion of a standby, the byte 3 and the id of the latest takeover (uvarint) precede the version.
+// After a takeover or a rewind, the byte 3 and the id of the latest one (uvarint) precede the version.
 const (
 	cursorVersion  = 1
 	cursorExtended = 2

@@ -18,6 +18,7 @@
 // ahead.go combines the fetches from other nodes.
 // scan.go applies the limits of a search to records that the caller reads.
 // open.go finds the start and end offsets (timelookup*.go), and cursor*.go defines the cursor format.
+// rewind.go moves the positions whose records were lost.
 // wait.go waits for records, and changes.go tracks the partitions that have changed meanwhile.
 package read
 
@@ -80,6 +81,8 @@ type Engine struct {
 	// SchemaSync is shared by the decoders of all reads.
 	SchemaSync schema.SyncBackoff
 	Mirrors    Mirrors // nil: every log begins at offset 0
+	// AwaitMetadata lets a node catch up before it rejects a cursor from after a rewind that it does not know. Optional.
+	AwaitMetadata func(context.Context) error
 
 	alarms   alarms
 	shared   sharedBatches
@@ -157,6 +160,9 @@ type Options struct {
 	Tail   int64 // number of offsets before the end
 	Latest bool
 
+	// AsOf is when Offset was read, in Unix milliseconds. Later rewinds apply to it as to a cursor.
+	AsOf int64
+
 	// Cursor continues an earlier read with the same options.
 	Cursor string
 	// Reconnect marks Cursor as the position of an interrupted stream. The stream keeps its
@@ -195,7 +201,7 @@ type Options struct {
 // DefaultOptions read all committed records of partition 0.
 func DefaultOptions() Options {
 	return Options{
-		Offset: Unset, Time: Unset, Tail: Unset, End: Unset, Until: Unset,
+		Offset: Unset, AsOf: Unset, Time: Unset, Tail: Unset, End: Unset, Until: Unset,
 		MaxRecords: NoLimit, MaxBytes: NoLimit, Isolation: partition.ReadCommitted,
 	}
 }

@@ -1,7 +1,6 @@
 package read
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,6 +32,12 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 	for try := 0; ; try++ {
 		began := time.Now()
 		res, err := r.readWithinBudget(ctx, ps, r.request(ps, ps.next, maxBytes))
+		if r.hasNewEvent(ps.topicState) { // first, because it explains an offset beyond the end
+			if err := r.followRewinds(); err != nil {
+				ps.next = wanted
+				return nil, err
+			}
+		}
 		if err != nil {
 			if try < tries && (r.opts.Clamp || ps.autoReset || r.opts.Reconnect || r.group != nil) && ps.reset(err, r.opts.Clamp) {
 				continue
@@ -45,7 +50,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 			ps.next = wanted
 			return nil, &Error{Err: ErrTopicRecreated, Topic: ps.topic.Name}
 		}
-		if err := cmp.Or(r.authorizeRead(ps.topic.Name), r.followTakeovers(ps.topicState)); err != nil {
+		if err := r.authorizeRead(ps.topic.Name); err != nil {
 			ps.next = wanted
 			return nil, err
 		}

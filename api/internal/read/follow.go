@@ -85,6 +85,9 @@ func (r *Reader) checkTopics() error {
 			ts.topic = t
 		}
 	}
+	if err := r.followRewinds(); err != nil {
+		return err
+	}
 	if len(r.parts) > MaxPartitions {
 		return r.tooManyPartitions()
 	}

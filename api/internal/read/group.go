@@ -27,6 +27,7 @@ type GroupReader struct {
 	reader    *Reader
 	id        string
 	member    Member
+	seatAsOf  int64
 	runs      []run
 	skipped   error
 	unstarted error           // why Assign has left out a partition
@@ -97,6 +98,7 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 		}
 		r.parts = append(r.parts, ps)
 	}
+	g.resumeSeat(seat)
 	if len(unstarted) > 0 {
 		found, err := g.findStarts(ctx, func(ps *partitionState) bool { return unstarted[ps.key()] })
 		if err != nil {
@@ -192,7 +194,7 @@ func (g *GroupReader) findStarts(ctx context.Context, want func(*partitionState)
 func (ps *partitionState) commit() coordinator.Committed {
 	return coordinator.Committed{
 		TopicPartition: group.TopicPartition{Topic: ps.topic.Name, Partition: ps.partition},
-		Commit:         group.Commit{Offset: ps.next, LeaderEpoch: -1, TopicID: ps.topic.ID},
+		Commit:         group.Commit{Offset: ps.next, LeaderEpoch: -1, TopicID: ps.topic.ID, AsOf: max(ps.limits.Takeovers.Rewinds.Latest(), group.BeforeRewinds)},
 	}
 }
 
@@ -277,7 +279,11 @@ func (g *GroupReader) Await(ctx context.Context, timeout time.Duration, rebalanc
 			ps.autoReset = false // an empty partition has needed no fetch to find its start
 		}
 	}
-	return g.reader.await(ctx, timeout, rebalanced, g.readable)
+	readable, err := g.reader.await(ctx, timeout, rebalanced, g.readable)
+	if errors.Is(err, errRewound) { // the next seat has the new offsets
+		err = ErrRebalanced
+	}
+	return readable, err
 }
 
 // readable refreshes the partitions that have changed. One that is unavailable stays marked.

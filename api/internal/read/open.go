@@ -36,7 +36,13 @@ func (e *Engine) Open(ctx context.Context, opts Options, topics ...server.Topic)
 			r.opts.Order = max(opts.Order, OldestFirst)
 		}
 	}
+	if opts.Cursor == "" && opts.Offset >= 0 && opts.AsOf != Unset {
+		r.opts.Offset = r.resume(r.topics[0], opts.Partition, opts.AsOf, opts.Offset)
+	}
 	err := r.seek(ctx)
+	if err == nil && r.takeover != 0 { // the topics were not looked up at the same moment
+		err = r.followRewinds()
+	}
 	for i := range r.parts {
 		r.parts[i].schemasKnownTo = r.parts[i].offsets.HighWatermark
 	}
@@ -49,9 +55,7 @@ func (e *Engine) newReader(opts Options) *Reader {
 
 func (r *Reader) addTopic(t server.Topic) *topicState {
 	ts := &topicState{topic: t, limits: r.engine.Broker.TopicLimits(t)}
-	if len(r.topics) == 0 {
-		r.takeover = ts.limits.Takeovers.Latest()
-	}
+	r.takeover = max(r.takeover, ts.limits.Takeovers.Latest())
 	r.topics = append(r.topics, ts)
 	return ts
 }
@@ -77,11 +81,14 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 		if at, err = parseCursor(r.opts.Cursor); err != nil {
 			return err
 		}
-		at.dropUncopiedPartitions(r)
+		if err := r.catchUp(ctx, at); err != nil {
+			return err
+		}
+		at.dropLostPartitions(r)
 		if err := at.check(r); err != nil {
 			return err
 		}
-		if err := at.resumeAfterTakeovers(r); err != nil {
+		if err := at.resumeAfterRewinds(r); err != nil {
 			return err
 		}
 		if r.opts.Scope != OnePartition {

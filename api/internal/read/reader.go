@@ -21,7 +21,7 @@ type Sink interface {
 
 // Reader is one read in progress. It is not safe for concurrent use.
 type Reader struct {
-	takeover int64 // see takeover.go
+	takeover int64 // see rewind.go
 	engine   *Engine
 	opts     Options
 	topics   []*topicState
@@ -302,11 +302,13 @@ func (r *Reader) Position(index int) Position {
 	return Position{ps.topic.Name, ps.partition, ps.next, ps.offsets}
 }
 
-// Gap is a range of offsets that was deleted before the read reached it.
+// Gap is a range of offsets that was deleted before the read reached it. After a rewind it is empty, and
+// RewoundFrom is the position from which the read has moved back.
 type Gap struct {
 	Topic          string
 	Partition      int32
 	From, LogStart int64
+	RewoundFrom    int64
 }
 
 // TakeGaps returns the gaps found since the last call.
@@ -320,7 +322,7 @@ func (r *Reader) OnGap(notify func()) { r.onGap = notify }
 
 func (r *Reader) addGap(ps *partitionState, from int64) {
 	ps.missed = true
-	r.gaps = append(r.gaps, Gap{ps.topic.Name, ps.partition, from, ps.next})
+	r.gaps = append(r.gaps, Gap{Topic: ps.topic.Name, Partition: ps.partition, From: from, LogStart: ps.next})
 	if r.onGap != nil {
 		r.onGap()
 	}

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -101,7 +102,7 @@ func (r *Reader) await(
 		if ok, err := readable(ctx); ok || err != nil {
 			return ok, err
 		}
-		if err := r.authorizeAll(); err != nil {
+		if err := cmp.Or(r.authorizeAll(), r.followRewinds()); err != nil {
 			return false, err
 		}
 		if err := r.checkLeaders(ctx); err != nil {

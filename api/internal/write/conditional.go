@@ -71,6 +71,9 @@ func (w *Writer) AppendToKey(ctx context.Context, s *Single, match *IfMatch) (a 
 // that it is still the last. So the first attempt succeeds only for a new key under If-None-Match, or as a duplicate.
 func (w *Writer) appendIfMatch(ctx context.Context, s *Single, match *IfMatch) (a partition.Appended, err error) {
 	named := s.Partition
+	if match.any || match.absent { // the client has sent no offset
+		s.AsOf = 0
+	}
 	for range 2 * keyTries {
 		s.Partition = named
 		a, err = w.appendAtOffset(ctx, s)
@@ -110,10 +113,29 @@ func (w *Writer) appendAtOffset(ctx context.Context, s *Single) (a partition.App
 }
 
 func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error) {
+	if err := s.checkAsOf(); err != nil {
+		return partition.Appended{}, err
+	}
 	s.Account.Charge(auth.ProducerByteRate, s.Cost)
 	pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, s.RecordAppend)
 	a, _, err := w.Wait(ctx, s, pending, err)
 	return a, err
+}
+
+// checkAsOf rejects a condition on a record that a rewind has discarded, because another record may have its offset.
+func (s *Single) checkAsOf() error {
+	offset := s.Cond.IfKeyOffset
+	if s.Cond.Key.Check != partition.KeyAny {
+		offset = s.Cond.Key.Offset
+	}
+	if s.AsOf <= 0 || offset < 0 || offset == server.MaxOffset || s.Cond.Key.Check == partition.KeyProbe {
+		return nil
+	}
+	if end := s.History.Resume(s.AsOf, s.Partition, offset+1); end <= offset {
+		return problem.Errorf(problem.CodeKeyPrecondition,
+			"the record at offset %d was lost when the partition was rewound to offset %d; read the key again", offset, end)
+	}
+	return nil
 }
 
 // appendWhereKeyIs keeps a key's records in one partition after the topic has got more.
@@ -239,7 +261,7 @@ func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
 	case rec.Key == nil:
 		return problem.InvalidField("key", "is required with %s", r.KeyCondition())
 	case first:
-		*s = Single{Topic: r.Topic.Name, Partition: number, Account: r.Account, RecordAppend: partition.RecordAppend{
+		*s = Single{Topic: r.Topic.Name, Partition: number, Account: r.Account, AsOf: r.AsOf, History: &r.Limits.Takeovers, RecordAppend: partition.RecordAppend{
 			Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec),
 			Acks: r.Acks, Cond: r.Cond, Producer: r.Producer, IdempotencyKey: r.IdempotencyKey, Owner: r.Owner,
 		}}

@@ -20,6 +20,9 @@ const keyTries = 5
 // the key had a value. Without a condition, that is what it saw just before the append.
 // match may be nil.
 func (w *Writer) PutKey(ctx context.Context, s *Single, match *IfMatch) (existed bool, a partition.Appended, err error) {
+	if match == nil || match.any { // the client has sent no offset
+		s.AsOf = 0
+	}
 	for range keyTries {
 		offset, live, err := w.Broker.KeyOffset(ctx, s.Topic, s.Partition, s.Key)
 		if err != nil && !errors.Is(err, server.ErrUnknownKey) {

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/http1"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -18,7 +19,9 @@ type Single struct {
 	Topic     string
 	Partition int32
 	Account   quota.Account
-	Cost      int // bytes that count toward the quota
+	Cost      int               // bytes that count toward the quota
+	AsOf      int64             // if positive, when the client got the offset in its condition on the key, in Unix milliseconds
+	History   *server.Takeovers // of the topic; required with AsOf
 }
 
 // Wait completes a write that the caller has begun and charged. pending and err are what

@@ -103,6 +103,7 @@ type Request struct {
 	Acks      partition.Acks
 	Cond      partition.Conditions
 	Match     *IfMatch // see SetMatch
+	AsOf      int64    // as in Single
 	Producer  *partition.ProducerSeq
 	Delay     recordjson.Delay // of the records that have none
 	TTL       recordjson.TTL

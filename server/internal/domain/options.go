@@ -73,6 +73,8 @@ type Mutation struct {
 	Unconfirmed bool
 	// AcknowledgesWithoutLease lets a leader acknowledge acks=leader and accept appends while it is cut off.
 	AcknowledgesWithoutLease bool
+	// ForgetsRewinds elects a replica with an incomplete log, and does not record that its offsets are reused.
+	ForgetsRewinds bool
 	// OldAssignment deletes a replica based on this node's metadata, which may be stale.
 	OldAssignment bool
 	// KeepsRemoteRecords trims only the disks of a tiered partition.

@@ -1,12 +1,21 @@
 package domain
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/chroniklog/chronik/raft/meta"
+)
+
+// Rewinds are the unclean elections and restores of a topic.
+type Rewinds = meta.Rewinds
 
 // Takeovers are the promotions of standbys that a topic's cluster has passed through, oldest first. From the end that
 // a partition had at one of them, the former source may have had other records at the same offsets.
 type Takeovers struct {
 	Forgotten int64 // the id of the last one that is no longer listed, or 0
 	List      []Takeover
+	// Rewinds are the other events that have reused offsets of the topic. The methods include them, except for Epoch.
+	Rewinds *Rewinds
 }
 
 // Takeover is one promotion. Ends is nil if the standby did not have the topic.
@@ -24,12 +33,12 @@ func (t Takeover) End(p int32) int64 {
 	return 0
 }
 
-// Latest returns the id of the last takeover, or 0.
+// Latest returns the id of the last takeover or rewind, or 0.
 func (h Takeovers) Latest() int64 {
 	if len(h.List) == 0 {
-		return 0
+		return h.Rewinds.Latest()
 	}
-	return h.List[len(h.List)-1].ID
+	return max(h.List[len(h.List)-1].ID, h.Rewinds.Latest())
 }
 
 // Epoch returns the first leader epoch after the topic's last takeover, or 0.
@@ -44,25 +53,31 @@ func (h Takeovers) Epoch() int32 {
 
 // Has reports whether id was once the result of Latest, and all later takeovers are listed.
 func (h Takeovers) Has(id int64) bool {
-	return id == h.Forgotten || slices.ContainsFunc(h.List, func(t Takeover) bool { return t.ID == id })
+	return id == h.Forgotten || slices.ContainsFunc(h.List, func(t Takeover) bool { return t.ID == id }) ||
+		id > h.Forgotten && h.Rewinds.Has(id)
 }
 
-// Resume returns where a reader continues that had reached offset next while since was the latest takeover.
+// Resume returns where a reader continues that had reached offset next while since was the result of Latest.
 func (h Takeovers) Resume(since int64, p int32, next int64) int64 {
 	for _, t := range h.List {
 		if t.ID > since && t.Ends != nil {
 			next = min(next, t.End(p))
 		}
 	}
-	return next
+	return h.Rewinds.Resume(since, p, next)
 }
 
-// Before returns the id of the topic's last takeover before a record was written, or 0.
-func (h Takeovers) Before(p int32, offset int64) int64 {
-	for _, t := range slices.Backward(h.List) {
+// Before returns the id of the topic's last takeover or rewind before a record was written, or 0.
+func (h Takeovers) Before(p int32, offset int64) (id int64) {
+	for _, t := range h.List {
 		if t.Ends != nil && t.End(p) <= offset {
-			return t.ID
+			id = t.ID
 		}
 	}
-	return 0
+	for _, w := range h.Rewinds.Of(p) {
+		if w.End <= offset {
+			id = max(id, w.ID)
+		}
+	}
+	return id
 }

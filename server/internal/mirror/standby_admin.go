@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
@@ -86,7 +87,7 @@ func (s *Service) contents() (names []string) {
 // definitionsBeyond names the local queues, schedules and the like that a source lacks.
 func (s *Service) definitionsBeyond(source map[string]map[string][]byte) (names []string) {
 	for _, space := range spaces.All() {
-		if !space.Copied() || space.Contents == "" || space.Name == spaces.Takeovers {
+		if !space.Copied() || space.Contents == "" || space.Name == spaces.Takeovers || space.Name == meta.RewindSpace {
 			continue
 		}
 		for _, e := range s.meta.Entries(space.Name) {

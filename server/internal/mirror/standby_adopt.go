@@ -122,6 +122,7 @@ func (s *standby) sourceHad(e *hosted.TopicEntry) bool {
 // separatingTakeovers returns the promotions that only one of the two clusters has passed through, oldest first.
 func (s *standby) separatingTakeovers(e *hosted.TopicEntry) []domain.Takeover {
 	here, there := e.Limits.Takeovers, s.sourceTakeovers(e)
+	here.Rewinds = nil
 	if max(here.Forgotten, there.Forgotten) > min(here.Latest(), there.Latest()) {
 		return nil
 	}

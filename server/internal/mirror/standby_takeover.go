@@ -23,7 +23,7 @@ const skippedEpochs = 256
 func (s *Service) planTakeover(m *mirrors.Mirror) {
 	epoch := highestEpoch(s.replicas.Cache().All()...)
 	s.meta.View(func(img *meta.Image) {
-		m.Standby.Takeover = s.now().UnixMilli()
+		m.Standby.Takeover = max(s.now().UnixMilli(), img.LastRewind()+1)
 		for _, t := range topicmeta.TakeoversIn(img).Of(server.TopicID{}).List {
 			m.Standby.Takeover, epoch = max(m.Standby.Takeover, t.ID+1), max(epoch, t.Epoch)
 		}

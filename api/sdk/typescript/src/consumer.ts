@@ -27,7 +27,7 @@ export interface ConsumeOptions extends DecodeOptions {
   instance?: string | undefined;
   /** Stops gracefully: the member commits what it has processed, and leaves the group. A commit that fails for 10 seconds goes to `onError`. */
   signal?: AbortSignal | undefined;
-  /** Receives the errors after which the member continues, such as `offset_trimmed` for records that were deleted before the group read them. */
+  /** Receives the errors after which the member continues, such as `offset_trimmed` for records that were deleted before the group read them, and `log_rewound`. */
   onError?: ErrorListener | undefined;
 }
 

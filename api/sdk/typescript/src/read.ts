@@ -77,11 +77,14 @@ export function valueForm({ decode }: DecodeOptions): "decoded" | undefined {
   return decode ? "decoded" : undefined;
 }
 
-/** Reports the ranges that were deleted before they were read. `topic` is for responses that name none. */
+/** Reports the ranges that were deleted before they were read, and rewinds. `topic` is for responses that name none. */
 export function reportMissed(report: ErrorListener, missed: Wire["Missed"] | undefined, topic?: string): void {
   for (const gap of missed ?? []) {
-    const detail = `offsets ${gap.offset} to ${gap.log_start_offset - 1} of ${gap.topic ?? topic}/${gap.partition} were deleted before they were read`;
-    report(new NotFoundError({ code: "offset_trimmed", detail }));
+    const name = `${gap.topic ?? topic}/${gap.partition}`;
+    const detail = gap.rewound_from
+      ? `${name} was rewound: offsets ${gap.offset} to ${gap.rewound_from - 1} were lost after they were read, and new records get them`
+      : `offsets ${gap.offset} to ${gap.log_start_offset - 1} of ${name} were deleted before they were read`;
+    report(new NotFoundError({ code: gap.rewound_from ? "log_rewound" : "offset_trimmed", detail }));
   }
 }
 

@@ -321,7 +321,7 @@ export interface components {
             value: string | null;
             encoding?: components["schemas"]["Encoding"];
         };
-        /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. */
+        /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty. */
         Missed: {
             /** @description The topic name. Present in polls and in reads of several topics. */
             topic?: string;
@@ -337,6 +337,11 @@ export interface components {
              * @description The offset at which the read continued.
              */
             log_start_offset: number;
+            /**
+             * Format: int64
+             * @description The reader's former position. A recovery, a restore or a forced promotion has lost the records from `offset` up to it, and new records get their offsets. The read continued at the first of them.
+             */
+            rewound_from?: number;
         }[];
         /** Format: int64 */
         Offset: number;

@@ -286,3 +286,11 @@ test("a wrong condition or TTL stores nothing", async () => {
   }
   assert.equal(await key.lastOffset(), -1);
 });
+
+test("a read reports a rewind", async () => {
+  const missed = [{ partition: 0, offset: 5, log_start_offset: 5, rewound_from: 8 }];
+  const errors = [];
+  const fetch = () => Promise.resolve(Response.json({ records: [], cursor: "b", more: false, missed }));
+  await values(new Client(node.url, { fetch, onError: (error) => errors.push(error.message) }).topic("t").read({ cursor: "a" }));
+  assert.deepEqual(errors, ["log_rewound: t/0 was rewound: offsets 5 to 7 were lost after they were read, and new records get them"]);
+});

@@ -26,6 +26,8 @@ type Replicas interface {
 	Yield(ctx context.Context, cmd meta.Command)
 	QueryLogs(ctx context.Context, requests []hosted.LogRequest) (epochs map[domain.NodeID]uint64)
 	Demotion(d *meta.DemoteReplica) meta.Command
+	UncleanElection(ctx context.Context, e *hosted.TopicEntry, c meta.RewindLog) meta.Command
+	KeptEnd(ctx context.Context, e *hosted.TopicEntry, p int32, leader domain.NodeID) (int64, error)
 	WaitingFor(topic domain.TopicID, p int32, leaderEpoch int32) []domain.NodeID
 	CountWaiting() int
 	Serving(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry) bool

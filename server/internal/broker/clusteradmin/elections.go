@@ -217,10 +217,15 @@ func (a *Admin) ElectUnclean(ctx context.Context, topic string, p int32, leader 
 			return err
 		}
 	}
-	err = a.meta.ProposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: p, Unclean: true, Leader: leader})
+	rewind := meta.RewindLog{Partition: p, PartitionEpoch: part.State().PartitionEpoch, Leader: leader}
+	rewind.End, err = a.replicas.KeptEnd(ctx, e, p, leader)
+	if err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	err = a.meta.ProposeAndAwait(ctx, op, a.replicas.UncleanElection(ctx, e, rewind))
 	if err == nil {
 		a.o.Logger.WarnContext(ctx, "unclean election: acknowledged records may be lost",
-			"topic", topic, "partition", p, "leader", leader, "isr", state.ISR)
+			"topic", topic, "partition", p, "leader", leader, "isr", state.ISR, "first_new_offset", rewind.End)
 	}
 	return err
 }

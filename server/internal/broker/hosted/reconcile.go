@@ -65,6 +65,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 					t.topics[id] = struct{}{}
 				}
 			}
+			t.noteRewind(e.Space, e.Key)
 			if e.Space != spaces.Origins || e.Deleted {
 				continue
 			}
@@ -77,6 +78,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 			}
 			for _, change := range e.Changes {
 				t.role = t.role || changesRole(e.Space, change.Key)
+				t.noteRewind(e.Space, change.Key)
 				if e.Space == meta.RemoteSpace {
 					t.remote = append(t.remote, change.Key)
 				}
@@ -96,6 +98,16 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 	t.index = max(t.index, index)
 	t.mu.Unlock()
 	wake.Signal(t.wake)
+}
+
+// noteRewind reloads the topic of a changed entry if that entry has rewinds.
+func (c *metadataChanges) noteRewind(space, key string) {
+	if space != meta.RewindSpace {
+		return
+	}
+	if id, _, ok := meta.ParseRemoteKey(key); ok {
+		c.topics[id] = struct{}{}
+	}
 }
 
 func changesRole(space, key string) bool {

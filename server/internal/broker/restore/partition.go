@@ -206,7 +206,9 @@ func (rs *Restorer) EndPartition(ctx context.Context, topic string, p int32, end
 	if len(s.ISR) != 1 {
 		return fmt.Errorf("%s: %w", op, domain.ErrNotRestoring)
 	}
-	return rs.meta.ProposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: p, Unclean: true, Leader: s.ISR[0]})
+	return rs.meta.ProposeAndAwait(ctx, op, rs.replicas.UncleanElection(ctx, e, meta.RewindLog{
+		Partition: p, PartitionEpoch: s.PartitionEpoch, Leader: s.ISR[0], End: end, DropsLater: p == e.Topic.Partitions-1,
+	}))
 }
 
 // receiver returns a client for the node that receives a partition's records, or nil for this node.

@@ -3,6 +3,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,6 +42,7 @@ type Replicas interface {
 	Explain(e *hosted.TopicEntry, p int32, err error) error
 	RemoteError(e *hosted.TopicEntry, p int32, err error) error
 	LeaderError(leader domain.NodeID) error
+	UncleanElection(ctx context.Context, e *hosted.TopicEntry, c meta.RewindLog) meta.Command
 }
 
 // Restorer restores a backup through any node.
@@ -193,7 +195,7 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 	if err := rs.meta.ReleaseRetired(ctx, retired); err != nil {
 		return err
 	}
-	if err := rs.meta.DeleteOrphanedRanges(ctx); err != nil {
+	if err := cmp.Or(rs.meta.DeleteOrphanedRanges(ctx), rs.meta.DeleteOrphanedRewinds(ctx)); err != nil {
 		return err
 	}
 	for _, r := range rules {

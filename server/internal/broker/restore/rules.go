@@ -18,7 +18,8 @@ var rules = []struct {
 	check func(*Restorer, context.Context, []domain.Entry) error // optional
 	write func(*Restorer, context.Context, BackupMetadata) error
 }{
-	{spaces.KeepAccounts, (*Restorer).checkPeersSecured, (*Restorer).restoreAccounts},
+	{spaces.KeepAccounts, (*Restorer).checkPeersSecured, (*Restorer).addMissing},
+	{spaces.KeepRewinds, nil, (*Restorer).addMissing},
 	{spaces.ConvertOrigins, nil, (*Restorer).restoreOrigins},
 	{spaces.PauseMirrors, (*Restorer).checkRestoredMirrors, (*Restorer).restoreMirrors},
 	{spaces.Overwrite, nil, (*Restorer).overwrite},
@@ -59,7 +60,7 @@ func (rs *Restorer) overwrite(ctx context.Context, m BackupMetadata) error {
 	return nil
 }
 
-func (rs *Restorer) restoreAccounts(ctx context.Context, m BackupMetadata) error {
+func (rs *Restorer) addMissing(ctx context.Context, m BackupMetadata) error {
 	for _, e := range m.Entries {
 		_, err := rs.meta.Propose(ctx, &meta.SetEntry{Space: e.Space, Key: e.Key, Value: e.Value, Check: true, While: m.While})
 		if err != nil && !errors.Is(err, meta.ErrConflict) {

@@ -60,6 +60,7 @@ func TestFormatsThatARestoreNeeds(t *testing.T) {
 		{"queues", "q", "{}", []int{6}},
 		{"queues", "q", `{"settings":{"push":{"headers":{},"content_type":"auto"}}}`, []int{6, 8, 7}},
 		{"queues", "q", `{"subscriptions":{"a":{},"b":{"copied":true}}}`, []int{6, 9}},
+		{"rewinds", "k", "v", []int{9}},
 		{"mirrors", "/state", "{}", []int{7}},
 		{"mirror-progress", "k", "{}", []int{7}},
 		{"mirror-acls", "k", "{}", []int{7}},

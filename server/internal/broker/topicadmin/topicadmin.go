@@ -204,6 +204,9 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 	a.topicMeta.DeleteLayouts(ctx, e.Topic, e.Former)
 	a.topicMeta.UnmarkCompacted(ctx, e.Topic)
 	a.topicMeta.DeleteKeyUses(ctx, e.Topic)
+	if e.Limits.Takeovers.Rewinds != nil && !e.Limits.Standby && !a.meta.RestoreInProgress() { // those have rewinds before their topics
+		_ = a.meta.DeleteOrphanedRewinds(ctx) // the next deletion tries again
+	}
 	a.topicMeta.ForgetOrigins(ctx, e.Topic.ID, name)
 	return nil
 }

@@ -3,12 +3,14 @@ package topicmeta
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -31,11 +33,23 @@ func TakeoversIn(img *meta.Image) TakeoverSpace {
 
 // Takeovers returns a topic's history in this cluster.
 func (m *Store) Takeovers(id domain.TopicID) (h domain.Takeovers) {
-	m.meta.View(func(img *meta.Image) { h = TakeoversIn(img).Of(id) })
+	m.meta.View(func(img *meta.Image) {
+		h = TakeoversIn(img).Of(id)
+		if t, ok := img.TopicByID(id); ok && img.LastRewind() != 0 {
+			foreign := h.Latest()
+			if readonly.MirrorOf(img) != "" {
+				foreign = math.MaxInt64
+			}
+			h.Rewinds = meta.ReadRewinds(id, int32(len(t.Partitions)), foreign, func(key string) []byte {
+				e, _ := img.Entry(meta.RewindSpace, key)
+				return e.Value
+			})
+		}
+	})
 	return h
 }
 
-// Of returns a topic's history.
+// Of returns a topic's history, without its rewinds.
 func (s TakeoverSpace) Of(topic domain.TopicID) (h domain.Takeovers) {
 	ids := s.ids()
 	h.Forgotten = ids[0]

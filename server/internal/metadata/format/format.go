@@ -135,6 +135,8 @@ const (
 	StoredLocks Feature = 9
 	// FixedReplication comes with the FixReplication command.
 	FixedReplication Feature = 9
+	// Rewinds come with the RewindLog command. An older node would reject the cursors and acks that name one.
+	Rewinds Feature = 9
 	// CopiedStates are delivery states that are written before their queue is defined. An older node could not
 	// read the original without fencing its leader, and might delete the copy as obsolete.
 	CopiedStates Feature = 9

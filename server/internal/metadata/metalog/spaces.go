@@ -12,13 +12,22 @@ import (
 // DeleteOrphanedRanges deletes the remote ranges of deleted topics. A restore brings topic ids back, so it calls
 // this first. A command that another caller has prepared before then fails, because its first entry has changed.
 func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
+	return l.deleteOrphans(ctx, meta.RemoteSpace, "delete remote ranges")
+}
+
+// DeleteOrphanedRewinds is DeleteOrphanedRanges for the rewinds of deleted topics.
+func (l *Log) DeleteOrphanedRewinds(ctx context.Context) error {
+	return l.deleteOrphans(ctx, meta.RewindSpace, "delete rewinds")
+}
+
+func (l *Log) deleteOrphans(ctx context.Context, space, op string) error {
 	return l.Update(ctx, func() error {
 		for {
-			cmd := &meta.SetEntries{Space: meta.RemoteSpace}
+			cmd := &meta.SetEntries{Space: space}
 			l.View(func(img *meta.Image) {
-				for _, e := range img.Entries(meta.RemoteSpace) {
-					topic, _, _ := meta.ParseRemoteKey(e.Key)
-					if _, exists := img.TopicByID(topic); exists || img.Retired(topic) || len(cmd.Changes) == meta.SweepLimit {
+				for _, e := range img.Entries(space) {
+					topic, _, ok := meta.ParseRemoteKey(e.Key)
+					if _, exists := img.TopicByID(topic); !ok || exists || img.Retired(topic) || len(cmd.Changes) == meta.SweepLimit {
 						continue
 					}
 					if cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: e.Key}); cmd.While == nil {
@@ -29,7 +38,7 @@ func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
 			if len(cmd.Changes) == 0 {
 				return nil
 			}
-			if err := l.ProposeAndAwait(ctx, "delete remote ranges", cmd); err != nil {
+			if err := l.ProposeAndAwait(ctx, op, cmd); err != nil {
 				return err
 			}
 		}

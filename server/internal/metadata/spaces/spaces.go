@@ -66,6 +66,7 @@ const (
 	NotBackedUp       Rule = iota // the entries describe this cluster and its nodes, so they would be wrong in another
 	Overwrite                     // the entries are stored as they are
 	KeepAccounts                  // existing entries are newer than the backup's, so they are kept
+	KeepRewinds                   // existing entries are from an interrupted attempt of the restore, so they are kept
 	ConvertOrigins                // format.BackedUp becomes format.Current
 	PauseMirrors                  // a trial restore must not connect to the source
 	ContinueSchedules             // the time of the restore is stored too
@@ -148,6 +149,7 @@ var table = []Space{
 	{Name: MirrorACLs, Format: format.Mirrors, Contents: "mirrors", Restore: Overwrite, Standby: NotCopied},
 	{Name: GroupConfigs, Format: format.GroupConfigs, Contents: "configs of consumer groups", Restore: Overwrite},
 	{Name: Takeovers, Format: format.Standbys, Contents: "promotions of standbys", Restore: Overwrite},
+	{Name: meta.RewindSpace, Format: format.Rewinds, Contents: "unclean elections or earlier restores", Restore: KeepRewinds},
 	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
 	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules, Standby: AfterRecords},
 	{
@@ -208,6 +210,20 @@ func IsDefinition(space, key string) bool {
 
 // Entry lets clients of the HTTP API call Needs.
 type Entry = meta.Entry
+
+// Rewinds returns the rewinds in the entries of a backup, by topic id.
+func Rewinds(entries []Entry) map[meta.ID]*meta.Rewinds {
+	values, partitions, byTopic := map[string][]byte{}, map[meta.ID]int32{}, map[meta.ID]*meta.Rewinds{}
+	for _, e := range entries {
+		if topic, p, ok := meta.ParseRemoteKey(e.Key); ok && e.Space == meta.RewindSpace && p < meta.MaxPartitions {
+			values[e.Key], partitions[topic] = e.Value, max(partitions[topic], p+1)
+		}
+	}
+	for topic, count := range partitions {
+		byTopic[topic] = meta.ReadRewinds(topic, count, 0, func(key string) []byte { return values[key] })
+	}
+	return byTopic
+}
 
 // Needs returns the formats that a restore of entries must check.
 func Needs(entries []Entry) (needs []Need) {

@@ -18,6 +18,7 @@
 //	orders_test.go      competing conditional appends to keys, and their model
 //	leases_test.go      keys that expire, and their model
 //	missed_test.go      a group that trims overtake, and its model
+//	rewind_test.go      rewinds logs under stopped cursors, groups and queues
 //	keyreads_test.go    compares key reads and key streams with scans, and damages index files
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go and replaced_test.go,
 //	                    those of disks in disks_test.go, and that of the controller in controller_test.go

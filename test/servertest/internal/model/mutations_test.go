@@ -63,6 +63,8 @@ func mutations() map[string]mutation {
 			broker: server.Mutation{AcknowledgesWithoutLease: true}, operations: "append", faults: "replaced", violation: "acknowledged by a replaced leader",
 		},
 
+		"forgets-rewinds": {broker: server.Mutation{ForgetsRewinds: true}, operations: "rewind", faults: "crash", violation: "after a rewind"},
+
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"skips-added-partitions": {skipsAddedPartitions: true, operations: "growth", faults: "crash", violation: "incomplete reader"},

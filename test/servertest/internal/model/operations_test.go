@@ -51,6 +51,7 @@ func operations() map[string]operation {
 		"restore-point":     {1, restorePoints},
 		"topic-restore":     {1, topicRestores},
 		"tiering":           {5, tieringClients},
+		"rewind":            {0, nil},          // it runs after the faults, because it loses acknowledged records
 		"mirror":            {1, plainAppends}, // the standby has its own goroutines
 		"standby":           {1, plainAppends}, // likewise
 	}

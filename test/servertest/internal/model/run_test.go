@@ -162,6 +162,7 @@ func (r *run) execute() {
 	r.verifyCopies()
 	r.verifyMirror()
 	r.verifyUsage(baseline)
+	r.verifyRewinds()
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()
 	r.verifyDamagedRestore()

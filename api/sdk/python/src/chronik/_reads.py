@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from ._decoded import load_decoded
 from ._messages import Key, to_bytes, whole_number
-from ._records import Page, Record, record_fields
+from ._records import Page, Record, record_fields, rewind_text
 from ._requests import Request, value_form
 from ._responses import problem_error, unexpected
 from ._retry import logger
@@ -138,8 +138,11 @@ class Read:
         return self._advance(wire, wire.get("cursor") or event.id)
 
     def _advance(self, wire: dict[str, Any], cursor: str | None) -> Page:
-        if wire.get("missed"):
-            logger.warning("records of topic %s were deleted before they were read: %s", self.topic, wire["missed"])
+        for gap in wire.get("missed", ()):
+            if "rewound_from" in gap:
+                logger.warning("%s", rewind_text(self.topic, gap))
+        if deleted := [gap for gap in wire.get("missed", ()) if "rewound_from" not in gap]:
+            logger.warning("records of topic %s were deleted before they were read: %s", self.topic, deleted)
         records = [Record(*record_fields(item, self.topic)) for item in wire.get("records", ())]
         if self.remaining is not None:
             if len(records) > self.remaining:  # the event's cursor would skip the records that are cut off

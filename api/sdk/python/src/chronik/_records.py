@@ -119,3 +119,9 @@ def _decode(text: str | None, encoding: str | None) -> bytes | None:
     if text is None:
         return None
     return a2b_base64(text) if encoding == "base64" else text.encode()
+
+
+def rewind_text(topic: str, gap: dict[str, Any]) -> str:
+    """Describe an element of `missed` that has `rewound_from`."""
+    offsets = f"offsets {gap['offset']} to {gap['rewound_from'] - 1}"
+    return f"{topic}/{gap['partition']} was rewound: {offsets} were lost after they were read, and new records get them"

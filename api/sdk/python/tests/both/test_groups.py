@@ -247,3 +247,15 @@ async def test_abort(connect, proxy, topic):
     await client.transactions.abort(f"a/{topic.name}", owner="ANONYMOUS")
     assert [exchange.path for exchange in proxy.requests("DELETE")[1:]] == [f"/v1/transactions/a%2F{topic.name}?owner=ANONYMOUS"] * 2
     assert [record.text() async for record in topic.follow("earliest", limit=1)] == ["kept"]
+
+
+async def test_consume_reports_a_rewind(connect, proxy, topic):
+    await topic.write_batch([Message(0)])
+    missed = [{"topic": "t", "partition": 0, "offset": 5, "log_start_offset": 5, "rewound_from": 8}]
+    member = "http.00000000-0000-4000-8000-000000000001"
+    proxy.on("/poll", reply(200, {"member": member, "assignment": [], "records": [], "missed": missed}))
+    stop, errors = runtime.Event(), []
+    await connect(proxy.url).group(topic.name).consume(topic.name, lambda _: stop.set(), stop=stop, on_error=errors.append)
+    assert [str(error) for error in errors] == [
+        "log_rewound: t/0 was rewound: offsets 5 to 7 were lost after they were read, and new records get them"
+    ]

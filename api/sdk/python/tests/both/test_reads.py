@@ -199,3 +199,11 @@ async def test_decoding_keeps_the_text_of_documents(client, topic):
     async with client.group(topic.name + "g").batches(topic.name, decode=True) as batches:
         assert [record.value for record in await anext(batches)] == expected
     assert [job.value for job in await client.queue(topic.name).receive(topic.name, limit=6, wait=60, decode=True)] == expected
+
+
+async def test_read_logs_a_rewind(connect, proxy, caplog):
+    missed = [{"partition": 0, "offset": 5, "log_start_offset": 5, "rewound_from": 8}]
+    proxy.on("/records", reply(200, {"records": [], "cursor": "b", "more": False, "missed": missed}))
+    assert await values(connect(proxy.url).topic("t").read(cursor="a")) == []
+    assert "t/0 was rewound: offsets 5 to 7" in caplog.text
+    assert "deleted" not in caplog.text

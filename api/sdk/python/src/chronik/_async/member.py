@@ -9,7 +9,7 @@ import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from .._records import Record, record_fields
+from .._records import Record, record_fields, rewind_text
 from .._requests import Request, fields
 from .._retry import Interrupted, Retry, Stopped, logger
 from ..errors import ChronikError, ClosedError, NotFoundError
@@ -95,6 +95,9 @@ class AsyncMember(runtime.Closable):
             await report(self._on_error, error)
             return None
         for gap in page.get("missed", ()):
+            if "rewound_from" in gap:
+                await report(self._on_error, NotFoundError(rewind_text(gap["topic"], gap), code="log_rewound"))
+                continue
             offsets = f"offsets {gap['offset']} to {gap['log_start_offset'] - 1} of {gap['topic']}/{gap['partition']}"
             await report(self._on_error, NotFoundError(f"{offsets} were deleted before the group read them", code="offset_trimmed"))
         self.check_open()

@@ -89,7 +89,8 @@ class Group:
                 `session`, so that a restart causes no rebalance.
             decode: Convert values that have a schema to JSON.
             on_error: Gets the temporary errors, which are retried without limit, and "offset_trimmed" for records that were
-                deleted before the group read them. The default is the client's.
+                deleted before the group read them. It also gets "log_rewound" if records were lost after they were read.
+                The default is the client's.
             stop: When it is set, finish the current record, commit, leave the group and return. In the main thread,
                 Client does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
         """
