@@ -111,7 +111,11 @@ func (rn *renderer) appendGap(dst []byte, gap read.Gap) []byte {
 	if gap.Damaged {
 		dst = append(dst, `,"damaged":true`...)
 	}
-	return append(appendNumber(dst, `,"log_start_offset":`, gap.LogStart), '}')
+	dst = appendNumber(dst, `,"log_start_offset":`, gap.LogStart)
+	if gap.RewoundFrom != 0 {
+		dst = appendNumber(dst, `,"rewound_from":`, gap.RewoundFrom)
+	}
+	return append(dst, '}')
 }
 
 const (

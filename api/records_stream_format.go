@@ -104,6 +104,9 @@ func (st *stream) reportGapsInHeaders() {
 		if g := gaps[0]; g.Damaged {
 			st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "offsets %d to %d of %s/%d were lost to damage; accept that with clamp=true",
 				g.From, g.LogStart-1, g.Topic, g.Partition)
+		} else if g.RewoundFrom != 0 {
+			st.lost = problem.Errorf(problem.CodeOffsetTrimmed, "%s/%d was rewound from offset %d to %d; "+
+				"start again, or continue at its first new record with clamp=true", g.Topic, g.Partition, g.RewoundFrom, g.From)
 		}
 	}
 	st.addMissedHeaders(st.W.Header(), gaps, st.Started)
@@ -208,7 +211,10 @@ func (st *stream) control(name, reason string) {
 		b = append(append(append(b, `"reason":"`...), reason...), `",`...)
 	}
 	b = st.appendSearch(st.appendPositions(b, allPositions))
-	if st.p.Live || name == "end" {
+	if st.scope == read.OnePartition && !st.Format.IsEventStream() { // an offset alone cannot reveal a rewind
+		b = append(st.reader.AppendCursor(append(b, `,"cursor":"`...)), '"')
+	}
+	if st.p.Live || name == "end" || st.reader.Rewound() {
 		b = st.appendMissed(b, st.reader.TakeGaps())
 	}
 	st.Buf.B = append(b, '}')

@@ -8,3 +8,9 @@ actions:
   - description: So was this one.
     target: $.paths['/v1/transactions'].post.parameters
     remove: true
+  - description: The elements of Missed were released as an anonymous struct, whose fields are part of its identity.
+    target: $.components.schemas.Missed.items.properties.rewound_from
+    remove: true
+  - description: The same applies to this field.
+    target: $.components.schemas.Missed.items.properties.damaged
+    remove: true

@@ -21,7 +21,7 @@ type Sink interface {
 
 // Reader is one read in progress. It is not safe for concurrent use.
 type Reader struct {
-	takeover int64 // see takeover.go
+	takeover int64 // see rewind.go
 	engine   *Engine
 	opts     Options
 	topics   []*topicState
@@ -303,12 +303,14 @@ func (r *Reader) Position(index int) Position {
 	return Position{ps.topic.Name, ps.partition, ps.next, ps.offsets}
 }
 
-// Gap is a range of offsets that was deleted before the read reached it.
+// Gap is a range of offsets that was deleted before the read reached it. After a rewind it is empty, and
+// RewoundFrom is the position from which the read has moved back.
 type Gap struct {
 	Topic          string
 	Partition      int32
 	From, LogStart int64
 	Damaged        bool // the records were lost to damage, and LogStart is only the end of the range
+	RewoundFrom    int64
 }
 
 // TakeGaps returns the gaps found since the last call.

@@ -63,7 +63,8 @@ func mutations() map[string]mutation {
 			broker: server.Mutation{AcknowledgesWithoutLease: true}, operations: "append", faults: "replaced", violation: "acknowledged by a replaced leader",
 		},
 
-		"hides-losses": {broker: server.Mutation{HidesLosses: true}, operations: "flip", faults: "crash", violation: "after flipped bits"},
+		"hides-losses":    {broker: server.Mutation{HidesLosses: true}, operations: "flip", faults: "crash", violation: "after flipped bits"},
+		"forgets-rewinds": {broker: server.Mutation{ForgetsRewinds: true}, operations: "rewind", faults: "crash", violation: "after a rewind"},
 
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
