@@ -225,8 +225,16 @@ func (b *Broker) LogSizes() (list []LogSize) { return b.replicas.LogSizes() }
 // DiskSpace returns the total and free bytes of the data directory's volume.
 func (b *Broker) DiskSpace() (total, free int64, err error) { return b.store.Volume() }
 
-// Repairs returns the service that repairs damaged logs in place. Its Notice is the store's callback for damage.
-func (b *Broker) Repairs() *repair.Service { return b.repairs }
+// Damaged is the store's callback for a log whose synced data is unreadable. It starts a repair, and does not block.
+func (b *Broker) Damaged(id plog.ID, _ error) { b.repairs.Notice(id) }
+
+// ServeRepair executes another node's request for a copy or a repair.
+func (b *Broker) ServeRepair(ctx context.Context, request []byte) ([]byte, error) {
+	return b.repairs.Serve(ctx, request)
+}
+
+// RepairFrom adds a source of copies, before the broker starts. It is not for use outside this module.
+func (b *Broker) RepairFrom(backup repair.Backup) { b.repairs.UseBackup(backup) }
 
 // Integrity returns the damage that the nodes have reported, and their progress in scrubbing.
 func (b *Broker) Integrity() Integrity { return b.repairs.Integrity() }

@@ -46,7 +46,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		JournalFileBytes: int64(n.cfg.JournalBytes), MaxUnwritten: int64(n.cfg.MaxUnwrittenBytes),
 		TailBytes: int64(n.cfg.TailCacheBytes), MaxOpenFiles: n.cfg.MaxOpenFiles, ReserveBytes: reserve,
 		CompactionMemory: int64(n.cfg.CompactionBytes), MaintenanceInterval: n.cfg.RetentionCheckInterval,
-		OnCorrupt: func(id plog.ID, _ error) { n.broker.Repairs().Notice(id) },
+		OnCorrupt: n.broker.Damaged,
 		Fatal:     n.fail, Metrics: n.metrics.Store(), NoSync: n.o.NoSync, Staging: &n.staging,
 		Monotonic: n.o.Tuning.Monotonic, AbortMarkers: n.o.Tuning.AbortMarkers, DirectBytes: n.o.Tuning.DirectBytes,
 	})

@@ -146,7 +146,7 @@ func (n *Node) peerServices() forward.Services {
 		forward.MethodWebhookHistory:   n.push.serveHistory,
 		forward.MethodStoreCheck:       n.objects.checker.Serve,
 		forward.MethodContinuousBackup: n.objects.backup.Serve,
-		forward.MethodRepair:           n.broker.Repairs().Serve,
+		forward.MethodRepair:           n.broker.ServeRepair,
 		forward.MethodMirrors:          n.mirrors.Serve,
 	}}
 }

@@ -152,7 +152,7 @@ func New(o Options) *Service {
 		})
 		s.replicas.UseRemote(s.reader)
 		s.restorer.Tierer = s
-		o.Broker.Repairs().UseBackup(s)
+		o.Broker.RepairFrom(s)
 	}
 	return s
 }

@@ -100,7 +100,8 @@ class Member(runtime.Closable):
                 report(self._on_error, NotFoundError(rewind_text(gap["topic"], gap), code="log_rewound"))
                 continue
             offsets = f"offsets {gap['offset']} to {gap['log_start_offset'] - 1} of {gap['topic']}/{gap['partition']}"
-            report(self._on_error, NotFoundError(f"{offsets} were deleted before the group read them", code="offset_trimmed"))
+            fate = "lost to damage" if gap.get("damaged") else "deleted before the group read them"
+            report(self._on_error, NotFoundError(f"{offsets} were {fate}", code="offset_trimmed"))
         self.check_open()
         return GroupBatch([Record(*record_fields(item)) for item in page["records"]], page["ack"], self) if page["records"] else None
 
