@@ -91,6 +91,9 @@ type compaction struct {
 // errTruncated stops a compaction pass or a Stream whose log was truncated or deleted concurrently.
 var errTruncated = errors.New("the log was truncated")
 
+// CompactBelow sets the offset for Config.LimitCompaction.
+func (l *Log) CompactBelow(offset int64) { l.compactBelow.Store(offset) }
+
 // planCompaction returns the next compaction pass for the log, or nil if none is due.
 func (l *Log) planCompaction(now int64) *compaction {
 	l.mu.Lock()
@@ -110,6 +113,9 @@ func (l *Log) planCompaction(now int64) *compaction {
 	overdue := false
 	for _, seg := range l.segs {
 		if !seg.Sealed || seg.Synced != seg.End || seg.Known != seg.End || seg.End.Next > c.hw {
+			break
+		}
+		if l.cfg.LimitCompaction && seg.End.Next > l.compactBelow.Load() {
 			break
 		}
 		if l.cfg.MinCompactionLag > 0 && seg.End.Next > l.cleaned && newestTime(seg) > young {

@@ -266,6 +266,9 @@ func (s *Service) dryRun(ctx context.Context, c *mirrors.Catalog, m *mirrors.Mir
 			}
 		}
 		p.Blockers, o.warnings = shortened(p.Blockers), s.standbyWarnings(ctx, active)
+		if req.Force {
+			o.warnings = append(s.previewRewrites(ctx, m), o.warnings...)
+		}
 	} else if !req.Force && len(m.Topics) == 0 {
 		p.Blockers = []string{noTopics}
 	} else if !req.Force && len(topics) > 0 {

@@ -24,7 +24,11 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *mirrors.Mirror, topics []st
 	}
 	if p.Force {
 		p.ClampedGroups = sync.Clamped
-		warnings = append(warnings, "records that the source received after it was last seen may also be missing, and so may a part of a committed transaction")
+		unseen := "records that the source received after it was last seen may also be missing"
+		if !m.Settings.Standby || !s.hasCut() {
+			unseen += ", and so may a part of a committed transaction"
+		}
+		warnings = append(warnings, unseen)
 		if len(m.Settings.Groups) > 0 {
 			warnings = append(warnings, lastCopied("group offsets", sync.last().Groups)+
 				"; consumers read later records again, and those of a group without copied offsets may skip records")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -38,6 +39,12 @@ type sourceCopy struct {
 	written   map[source.Partition]int64 // the ends of the local logs at those positions
 	waiting   *checkpoint
 	storedAt  time.Time // of the last checkpoint
+	laggards  laggards
+	// nextFloors were read at floorsAt, and are stored when later floors replace them.
+	nextFloors feed.Ends
+	floorsAt   time.Time
+	// ended is the outcome of the latest checkpoint. Unlike the other fields, the copy of the groups reads it.
+	ended atomic.Pointer[outcome]
 }
 
 func newSourceCopy() *sourceCopy {
@@ -166,7 +173,9 @@ func (s *standby) round(ctx context.Context, fence *feed.FenceRequest) (res feed
 		return s.copyMetadata(ctx, m)
 	})
 	if s.waiting == nil {
-		return res, cmp.Or(err, errRewound)
+		err = cmp.Or(err, errRewound)
+		s.ended.Store(&outcome{time.Now(), err})
+		return res, err
 	}
 	return res, cmp.Or(err, s.copyState(ctx))
 }

@@ -29,7 +29,7 @@ import (
 // adopt turns the local topics into prefixes of the source's, before anything is copied. A partition's fork is the
 // offset from which it may differ. State is rewound before the logs, and every step is safe to repeat.
 func (s *standby) adopt(ctx context.Context, m *mirrors.Mirror) error {
-	if err := cmp.Or(s.checkAllRunning(), s.awaitNodes(ctx)); err != nil {
+	if err := cmp.Or(s.checkAllRunning(), s.awaitNodes(ctx), s.forgetCut(ctx)); err != nil {
 		return err
 	}
 	topics := slices.DeleteFunc(feed.Topics(s.meta, s.replicas.Cache()), func(e *hosted.TopicEntry) bool {
@@ -83,7 +83,7 @@ func (s *standby) adopt(ctx context.Context, m *mirrors.Mirror) error {
 func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]int64) error {
 	clear(s.positions)
 	s.waiting = nil
-	if err := s.forgetSync(ctx, mirrorspec.SyncState); err != nil {
+	if err := cmp.Or(s.forgetSync(ctx, mirrorspec.SyncState), s.forgetCut(ctx)); err != nil {
 		return err
 	}
 	if err := cmp.Or(s.rewindGroups(ctx, forks, true), s.rebaseQueues(ctx, forks, 0)); err != nil {
@@ -249,7 +249,7 @@ func (s *standby) rewindDiverged(ctx context.Context, m *mirrors.Mirror) error {
 			fork, err = s.firstDifference(ctx, m, e, p)
 		}
 		if err == nil {
-			err = s.checkCut(ctx, e, name.Number, server.MaxOffset) // that every replica is running
+			err = s.checkCut(ctx, e, name.Number, server.MaxOffset, noNode) // that every replica is running
 		}
 		if err == nil && fork < p.Offsets.LogEnd {
 			forks := slices.Repeat([]int64{server.MaxOffset}, len(e.Partitions))

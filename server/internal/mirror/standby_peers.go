@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirror/txncut"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
@@ -41,6 +42,10 @@ type logRequest struct {
 	Batch  []byte `json:"batch,omitempty"`
 	From   string `json:"from,omitempty"`
 	Epoch  int32  `json:"epoch,omitempty"`
+	// An opSave takes Only these batches, or all Except these. With Producers, it keeps the sequences of idempotent producers.
+	Only      txncut.Excluded `json:"only,omitempty"`
+	Except    txncut.Excluded `json:"except,omitempty"`
+	Producers bool            `json:"producers,omitempty"`
 }
 
 func (s *Service) callLeader(ctx context.Context, req logRequest) (end int64, err error) {
@@ -123,7 +128,10 @@ func (s *Service) saveRecords(ctx context.Context, to *replica.Replica, req *log
 	if err != nil {
 		return err
 	}
-	out, err := convert.Convert(convert.Input{Batches: bytes.Clone(res.Batches), From: from, MaxBatch: s.replicas.MaxBatchBytes(), Chronik: true})
+	out, err := convert.Convert(convert.Input{
+		Batches: bytes.Clone(res.Batches), From: from, MaxBatch: s.replicas.MaxBatchBytes(), Chronik: true, Producers: req.Producers,
+		Omit: func(h *record.Header) bool { return req.Except.Has(h) || req.Only != nil && !req.Only.Has(h) },
+	})
 	if err != nil {
 		return err
 	}

@@ -18,12 +18,16 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
+	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -39,16 +43,28 @@ const (
 // checkpoint is the source's state at one time, with the ends that the logs must reach before it is stored.
 type checkpoint struct {
 	at     time.Time
+	began  time.Time // by the monotonic clock
 	ends   feed.Ends
 	logs   []feed.Changes
 	spaces map[string]map[string][]byte
 	// before are the ends of the local internal logs before the source was read, or -1. Writes require
 	// them, so a delayed write or a replaced controller cannot overwrite newer state.
 	before map[source.Partition]int64
+	// decided is set if logs have the decisions of package txncut. stable has the floors for them, if those were due.
+	decided bool
+	stable  feed.Ends
+	// committed are the partitions to which the newly decided transactions have written. It is nil until they are known.
+	committed map[source.Partition]bool
+}
+
+// outcome says whether the standby has the records and transactions that the source had at a time.
+type outcome struct {
+	at  time.Time
+	err error
 }
 
 func (s *standby) beginCheckpoint(ctx context.Context, req *feed.Request) *checkpoint {
-	c := &checkpoint{at: s.now(), before: map[source.Partition]int64{}, spaces: map[string]map[string][]byte{}}
+	c := &checkpoint{at: s.now(), began: time.Now(), before: map[source.Partition]int64{}, spaces: map[string]map[string][]byte{}}
 	for _, p := range slices.Concat(feed.Offsets(ctx, s.o.Broker, feed.Logs(s.replicas.Cache()))...) {
 		name := source.Partition{Topic: p.Topic, Number: p.Partition}
 		c.before[name] = -1
@@ -59,6 +75,8 @@ func (s *standby) beginCheckpoint(ctx context.Context, req *feed.Request) *check
 			delete(s.positions, name)
 		}
 	}
+	req.Decisions = s.meta.Allows(format.StandbyCuts)
+	req.Stable = s.nextFloors == nil || time.Since(s.floorsAt) > s.o.Interval
 	req.Logs = new(slices.AppendSeq([]feed.Position{}, maps.Values(s.positions)))
 	return c
 }
@@ -68,7 +86,7 @@ func (s *standby) fill(c *checkpoint, res *feed.Response) *checkpoint {
 	if c == nil {
 		return nil
 	}
-	c.ends, c.logs = maps.Clone(res.Ends), res.Logs
+	c.ends, c.logs, c.decided, c.stable = maps.Clone(res.Ends), res.Logs, res.Decisions, res.Stable
 	for name := range s.staleSpaces {
 		if spaces.Of(name).Standby == spaces.AfterRecords {
 			c.spaces[name] = s.spaces[name]
@@ -84,14 +102,14 @@ func (s *standby) fill(c *checkpoint, res *feed.Response) *checkpoint {
 }
 
 // copyState stores the waiting checkpoint if its records arrive within a round.
-func (s *standby) copyState(ctx context.Context) (err error) {
+func (s *standby) copyState(ctx context.Context) error {
 	c := s.waiting
 	current := map[uuid.UUID]bool{}
 	for _, t := range s.sourceTopics {
 		current[t.ID] = true
 	}
 	maps.DeleteFunc(c.ends, func(id uuid.UUID, _ []int64) bool { return !current[id] })
-	err = s.awaitRecords(ctx, c.ends, s.roundInterval())
+	leftOut, err := s.awaitRecords(ctx, c)
 	if _, behind := errors.AsType[behindError](err); !behind {
 		s.waiting = nil
 	} else if s.now().Sub(c.at) < checkpointPatience*s.roundInterval() {
@@ -99,12 +117,19 @@ func (s *standby) copyState(ctx context.Context) (err error) {
 	}
 	return s.sync(ctx, mirrorspec.SyncState, func(ctx context.Context) (synced, error) {
 		if err == nil {
+			err = s.storeTransactions(ctx, c)
+		}
+		if s.waiting == nil {
+			s.ended.Store(&outcome{c.began, err})
+		}
+		if err == nil {
 			err = s.storeCheckpoint(ctx, c)
 		}
 		if err == nil {
 			s.storedAt = c.at
 		}
-		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules])}, err
+		warnings := warningsOf("jobs and group offsets are copied without waiting for these partitions, so a failover may lose what was written there", leftOut)
+		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules]), warnings: warnings}, err
 	})
 }
 
@@ -113,75 +138,174 @@ type behindError []string
 
 func (e behindError) Error() string { return "waiting for the records of " + listed(e) }
 
-// awaitRecords waits until the local logs have reached the source's ends. It removes the topics that have from ends.
-func (r *runner) awaitRecords(ctx context.Context, ends feed.Ends, timeout time.Duration) error {
-	if r.o.Mutation.StateAhead {
-		return nil
+// awaitRecords waits for a round until the local logs have reached a checkpoint's ends. It names the partitions that it leaves out.
+func (s *standby) awaitRecords(ctx context.Context, c *checkpoint) (leftOut []string, err error) {
+	if s.o.Mutation.StateAhead {
+		return nil, nil
+	} else if err := s.findCommitted(ctx, c); err != nil {
+		return nil, err
 	}
-	deadline := time.Now().Add(timeout)
+	deadline := time.Now().Add(s.roundInterval())
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		err := r.checkRecords(ctx, ends)
+		leftOut, err = s.checkRecords(ctx, c)
 		if _, behind := errors.AsType[behindError](err); !behind || time.Now().After(deadline) || !retry.Sleep(ctx, pause) {
-			return err
+			return leftOut, err
 		}
 	}
 }
 
-func (r *runner) checkRecords(ctx context.Context, ends feed.Ends) error {
-	m, err := r.mirror()
-	if err != nil {
-		return err
+// findCommitted ignores the transactions that were included before, which a new controller reads again.
+func (s *standby) findCommitted(ctx context.Context, c *checkpoint) error {
+	if c.committed != nil {
+		return nil
 	}
-	var topics []*hosted.TopicEntry
+	committed := map[source.Partition]bool{}
+	for _, l := range c.logs {
+		var included int64
+		if l.All && len(l.Commits) > 0 && c.before[source.Partition{Topic: l.Topic, Number: l.Partition}] > 0 {
+			stored, err := s.decisions(ctx, l.Partition)
+			if err != nil {
+				return err
+			}
+			for _, d := range stored {
+				included = max(included, d.Number)
+			}
+		}
+		for topic, numbers := range l.Commits {
+			for p, number := range numbers {
+				if number > included {
+					committed[source.Partition{Topic: topic, Number: p}] = true
+				}
+			}
+		}
+	}
+	c.committed = committed
+	return nil
+}
+
+func (s *standby) checkRecords(ctx context.Context, c *checkpoint) (leftOut []string, _ error) {
+	m, err := s.mirror()
+	if err != nil {
+		return nil, err
+	}
+	stalled := max(15*s.roundInterval(), 5*time.Second) // It outlasts an election.
+	limit := patience{stalled: stalled, slow: 4 * stalled}
+	if !s.hasCut() { // The first copy may take any time.
+		limit.slow = math.MaxInt64
+	}
+	var awaited, skipped []shortfall
+	s.laggards, awaited, skipped = s.laggards.judge(time.Now(), s.shortfalls(ctx, m, c), limit)
 	var behind behindError
-	for id, offsets := range ends {
-		e := r.replicas.Cache().TopicByID(server.TopicID(id))
-		if e == nil || len(e.Partitions) < len(offsets) {
-			behind = append(behind, "a new topic or partition")
-		} else if p := slices.Index(offsets, -1); p >= 0 {
-			return fmt.Errorf("%s/%d has no leader at the source", e.Topic.Name, p)
-		} else {
+	for _, p := range awaited {
+		if p.fault != "" {
+			return nil, fmt.Errorf("%s %s", p.Partition, p.fault)
+		}
+		behind = append(behind, p.String())
+	}
+	if len(behind) > 0 {
+		return nil, behind
+	}
+	for _, p := range skipped {
+		leftOut = append(leftOut, p.String()+" "+cmp.Or(p.fault, "is behind"))
+	}
+	return leftOut, nil
+}
+
+// shortfalls lists the partitions that have not reached a checkpoint, in order. It removes the other topics from its ends.
+func (s *standby) shortfalls(ctx context.Context, m *mirrors.Mirror, c *checkpoint) (list []shortfall) {
+	const offline = "has no leader at the source"
+	var topics []*hosted.TopicEntry
+	for id := range c.ends {
+		if e := s.replicas.Cache().TopicByID(server.TopicID(id)); e != nil {
 			topics = append(topics, e)
 		}
 	}
-	for i, partitions := range feed.Offsets(ctx, r.o.Broker, topics) {
-		id, before := uuid.UUID(topics[i].Topic.ID), len(behind)
-		for number, end := range ends[id] {
-			p := partitions[number]
-			name := source.Partition{Topic: p.Topic, Number: p.Partition}
-			if stop := m.Partitions[name].Stop; stop.Reason != "" {
-				return fmt.Errorf("%s has stopped (%s)", name, stop.Reason)
-			} else if end > 0 && (!p.Known || p.Offsets.HighWatermark < end) {
-				behind = append(behind, name.String())
+	local := map[uuid.UUID][]server.PartitionOffsets{}
+	for i, partitions := range feed.Offsets(ctx, s.o.Broker, topics) {
+		local[uuid.UUID(topics[i].Topic.ID)] = partitions
+	}
+	for name, t := range s.sourceTopics {
+		before := len(list)
+		for number, end := range c.ends[t.ID] {
+			p := shortfall{Partition: source.Partition{Topic: name, Number: int32(number)}, have: -1, want: end}
+			if here := local[t.ID]; number < len(here) && (here[number].Known || end == 0) {
+				p.have = here[number].Offsets.HighWatermark
+			}
+			if stop := m.Partitions[p.Partition].Stop; end < 0 {
+				p.fault = offline
+			} else if stop.Reason != "" {
+				p.fault = "has stopped (" + stop.Reason + ")"
+			}
+			// Without decisions, any partition that accepts writes may have a part of a transaction.
+			p.required = m.Promotion.Running() || c.committed[p.Partition] || !c.decided && end >= 0
+			if p.fault != "" || p.have < end {
+				list = append(list, p)
 			}
 		}
-		if len(behind) == before {
-			delete(ends, id)
+		if len(list) == before {
+			delete(c.ends, t.ID)
 		}
 	}
-	if len(behind) == 0 {
-		return nil
+	for _, l := range c.logs { // Its last transactions may have committed group offsets.
+		if l.Topic == transactions.Topic && l.Error == server.ErrNoLeader.Error() {
+			list = append(list, shortfall{Partition: source.Partition{Topic: l.Topic, Number: l.Partition}, want: -1, fault: offline})
+		}
 	}
-	slices.Sort(behind)
-	return slices.Compact(behind)
+	slices.SortFunc(list, func(a, b shortfall) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
+	})
+	return list
 }
 
-// awaitSourceRecords follows a read of group offsets, so that those do not get ahead of what their consumers wrote.
-func (r *runner) awaitSourceRecords(ctx context.Context) error {
-	res, err := r.ask(ctx, feed.Request{Ends: true})
-	for err == nil {
-		err = r.awaitRecords(ctx, res.Ends, r.o.Interval/2)
-		if _, behind := errors.AsType[behindError](err); !behind || ctx.Err() != nil {
-			break
+// awaitCheckpoint follows a read of group offsets, so that those do not get ahead of what their consumers wrote.
+func (s *standby) awaitCheckpoint(ctx context.Context) error {
+	for since := time.Now(); !s.o.Mutation.StateAhead; {
+		m, err := s.mirror()
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
 		}
-		var now feed.Response
-		now, err = r.ask(ctx, feed.Request{Ends: true})
-		if now.Ends.Below(res.Ends) {
-			return errRewound
+		switch o := s.ended.Load(); {
+		case o != nil && o.at.After(since):
+			return o.err
+		case !m.Promotion.Running():
+			retry.Sleep(ctx, s.roundInterval()/10)
+		case s.cluster.Fence.Stage >= readonly.Fenced: // The standby has caught up with a read-only source.
+			return nil
+		default: // During a promotion, no other goroutine runs rounds.
+			_, _ = s.round(ctx, nil) // The outcome has the error.
 		}
-		maps.DeleteFunc(res.Ends, func(id uuid.UUID, _ []int64) bool { return now.Ends[id] == nil })
 	}
-	return err
+	return nil
+}
+
+// storeTransactions precedes all other state, which may refer to the records of the transactions. It continues without
+// the partitions that the source cannot read, because storeCheckpoint reports those.
+func (s *standby) storeTransactions(ctx context.Context, c *checkpoint) error {
+	if s.o.Mutation.NoState {
+		return nil
+	}
+	if !c.decided {
+		if err := s.forgetCut(ctx); err != nil {
+			return err
+		}
+	}
+	deciding := func(l feed.Changes) bool {
+		return l.Topic == transactions.Topic && l.Error == "" && (len(l.Commits) > 0 || l.All && len(l.Records) > 0)
+	}
+	if err := s.storeLogs(ctx, c, slices.DeleteFunc(slices.Clone(c.logs), func(l feed.Changes) bool { return !deciding(l) })); err != nil {
+		return err
+	}
+	c.logs = slices.DeleteFunc(c.logs, deciding)
+	if !c.decided || c.stable == nil && s.hasCut() || slices.ContainsFunc(c.logs, func(l feed.Changes) bool { return l.Topic == transactions.Topic && l.Error != "" }) {
+		return nil
+	}
+	// The floors trail by an interval, so that the marker of a committing transaction is not below them.
+	floors := s.nextFloors
+	if floors == nil {
+		floors = c.stable
+	}
+	s.nextFloors, s.floorsAt = c.stable, c.began
+	return s.saveFloors(ctx, floors)
 }
 
 func (s *standby) storeCheckpoint(ctx context.Context, c *checkpoint) error {
@@ -196,7 +320,12 @@ func (s *standby) storeCheckpoint(ctx context.Context, c *checkpoint) error {
 			delete(s.staleSpaces, name)
 		}
 	}
-	for _, l := range c.logs {
+	return s.storeLogs(ctx, c, c.logs)
+}
+
+// storeLogs stores each partition that it can, and returns the first error.
+func (s *standby) storeLogs(ctx context.Context, c *checkpoint, logs []feed.Changes) error {
+	for _, l := range logs {
 		if l.Spec.Name == "" {
 			continue
 		} else if t, err := s.o.Broker.EnsureInternalTopic(ctx, l.Spec); err != nil {
@@ -206,8 +335,8 @@ func (s *standby) storeCheckpoint(ctx context.Context, c *checkpoint) error {
 		}
 	}
 	var mu sync.Mutex
-	return forEach(len(c.logs), func(i int) error {
-		l := &c.logs[i]
+	return forEach(len(logs), func(i int) error {
+		l := &logs[i]
 		name := source.Partition{Topic: l.Topic, Number: l.Partition}
 		if l.Error != "" {
 			return fmt.Errorf("read %s at the source: %s", name, l.Error)

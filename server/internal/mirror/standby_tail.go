@@ -57,7 +57,8 @@ func (s *standby) setAside(ctx context.Context, e *hosted.TopicEntry, forks map[
 		}
 		if hasRecords {
 			saved = true
-			if err := s.saveTail(ctx, e, source.Partition{Topic: name, Number: p}, max(fork, o.LogStart), o.LogEnd); err != nil {
+			req := logRequest{Partition: source.Partition{Topic: name, Number: p}, From: e.Topic.Name, Offset: max(fork, o.LogStart)}
+			if err := s.saveTail(ctx, e, req, o.LogEnd); err != nil {
 				return nil, fmt.Errorf("set the uncopied records of %s/%d aside: %w", e.Topic.Name, p, err)
 			}
 		}
@@ -153,40 +154,63 @@ func (s *standby) note(ctx context.Context, text string) error {
 	})
 }
 
-func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, to source.Partition, from, end int64) error {
-	err := s.ensureAside(ctx, to.Topic, e.Topic.Partitions)
+// saveTail copies the records of a topic from req.Offset on to a set-aside topic.
+func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, req logRequest, end int64) error {
+	if err := s.ensureAside(ctx, req.Topic, e.Topic.Partitions); err != nil {
+		return err
+	}
+	return s.copyTail(ctx, req, end, req.Offset)
+}
+
+// copyTail repeats an opSave until its log has reached end, and then trims that log to start.
+func (s *standby) copyTail(ctx context.Context, req logRequest, end, start int64) (err error) {
+	req.Op = opSave
 	for next := int64(-1); err == nil && next < end; {
 		last := next
-		next, err = s.callLeader(ctx, logRequest{Partition: to, Op: opSave, From: e.Topic.Name, Offset: from})
+		next, err = s.callLeader(ctx, req)
 		if err == nil && next == last {
 			err = fmt.Errorf("offset %d cannot be read", next)
 		}
 	}
 	if err == nil {
-		_, err = s.callLeader(ctx, logRequest{Partition: to, Op: opTrim, Offset: from})
+		_, err = s.callLeader(ctx, logRequest{Partition: req.Partition, Op: opTrim, Offset: start})
 	}
 	return err
 }
 
 // rewind truncates logs, and tells their copiers that the rest is a prefix of the source's.
 func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int32]int64, link uuid.UUID, caughtUpAt time.Time) error {
-	if _, err := s.confirm(ctx); err != nil {
+	if err := s.truncate(ctx, e, cuts, noNode); err != nil {
 		return err
 	}
-	var emptied []int32
-	epoch, truncates := highestEpoch(e)+1, false
 	progress := map[mirrors.ProgressKey]mirrors.Progress{}
 	for p, cut := range cuts {
 		progress[mirrors.ProgressKey{Link: link, Partition: p}] = mirrors.Progress{CaughtUpAt: caughtUpAt, Epochs: []mirrorspec.Epoch{{Epoch: -1}}}
 		if cut == 0 {
 			progress[mirrors.ProgressKey{Link: link, Partition: p}] = mirrors.Progress{}
+		}
+	}
+	return s.catalog.SaveProgress(ctx, progress)
+}
+
+func noNode(server.NodeID) bool { return false }
+
+// truncate cuts logs in a new leader epoch. It needs every replica, except those on the nodes that it may skip.
+func (s *standby) truncate(ctx context.Context, e *hosted.TopicEntry, cuts map[int32]int64, skip func(server.NodeID) bool) error {
+	if _, err := s.confirm(ctx); err != nil {
+		return err
+	}
+	var emptied []int32
+	epoch, truncates := highestEpoch(e)+1, false
+	for p, cut := range cuts {
+		if cut == 0 {
 			emptied = append(emptied, p)
 		}
 		req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}
 		end, err := s.callLeader(ctx, req)
 		if err == nil && end > cut {
 			req.Epoch, req.Offset, truncates = epoch, cut, true
-			err = s.requestCut(ctx, e, req)
+			err = s.requestCut(ctx, e, req, skip)
 		}
 		if err != nil {
 			return err
@@ -198,17 +222,17 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 		}
 	}
 	for p, cut := range cuts {
-		if err := await(ctx, func() error { return s.checkCut(ctx, e, p, cut) }); err != nil {
+		if err := await(ctx, func() error { return s.checkCut(ctx, e, p, cut, skip) }); err != nil {
 			return err
 		}
 	}
-	return s.catalog.SaveProgress(ctx, progress)
+	return nil
 }
 
 // requestCut prepares the replicas for the truncation that the request's epoch begins with.
-func (s *standby) requestCut(ctx context.Context, e *hosted.TopicEntry, req logRequest) error {
+func (s *standby) requestCut(ctx context.Context, e *hosted.TopicEntry, req logRequest, skip func(server.NodeID) bool) error {
 	req.Op = opExpectCut
-	for _, node := range e.Partitions[req.Number].State().Replicas {
+	for _, node := range slices.DeleteFunc(slices.Clone(e.Partitions[req.Number].State().Replicas), skip) {
 		if _, err := s.callReplica(ctx, node, req); err != nil {
 			return fmt.Errorf("every replica of %s must be running, or be moved to another node: %w", req.Partition, err)
 		}
@@ -219,9 +243,9 @@ func (s *standby) requestCut(ctx context.Context, e *hosted.TopicEntry, req logR
 }
 
 // checkCut fails while a replica may have the tail. Even one outside the ISR would take the lead with a longer log.
-func (s *standby) checkCut(ctx context.Context, e *hosted.TopicEntry, p int32, cut int64) error {
+func (s *standby) checkCut(ctx context.Context, e *hosted.TopicEntry, p int32, cut int64, skip func(server.NodeID) bool) error {
 	req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}
-	for _, node := range e.Partitions[p].State().Replicas {
+	for _, node := range slices.DeleteFunc(slices.Clone(e.Partitions[p].State().Replicas), skip) {
 		if end, err := s.callReplica(ctx, node, req); err != nil {
 			return fmt.Errorf("every replica of %s must be running, or be moved to another node: %w", req.Partition, err)
 		} else if end > cut {

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"strconv"
 
@@ -46,17 +47,17 @@ func (s *Service) planTakeover(m *mirrors.Mirror) {
 // takeOver prepares the copied state for this cluster's logs, and makes the cluster writable. It is safe to repeat.
 func (s *standby) takeOver(ctx context.Context, m *mirrors.Mirror) error {
 	if m.Standby.Writable {
-		return nil
+		return s.cleanUpCut(ctx, m)
 	}
-	ends, err := s.closeLogs(ctx, m.Standby.Epoch)
+	ends, epoch, err := s.finishLogs(ctx, m)
 	if err != nil {
 		return err
 	}
 	var history []meta.EntryChange
-	s.meta.View(func(img *meta.Image) { history = topicmeta.AddTakeover(img, m.Standby.Takeover, m.Standby.Epoch, ends) })
+	s.meta.View(func(img *meta.Image) { history = topicmeta.AddTakeover(img, m.Standby.Takeover, epoch, ends) })
 	steps := []func() error{
 		func() error { return s.meta.SetEntries(ctx, spaces.Takeovers, history) },
-		func() error { return s.rebaseQueues(ctx, ends, m.Standby.Epoch-1) },
+		func() error { return s.rebaseQueues(ctx, ends, epoch-1) },
 		func() error { return s.o.Queues.FinishRestore(ctx) },
 		func() error {
 			return cmp.Or(s.o.Schemas.ReserveIDs(ctx, m.Standby.LastSchemaID), schemasync.Release(ctx, s.o.Schemas, 0))
@@ -82,7 +83,34 @@ func (s *standby) takeOver(ctx context.Context, m *mirrors.Mirror) error {
 	if err := s.awaitNodes(ctx); err != nil {
 		return err
 	}
-	return s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.Writable = true; return nil })
+	if err := s.update(ctx, func(m *mirrors.Mirror) error { m.Standby.Writable = true; return nil }); err != nil {
+		return err
+	}
+	return s.cleanUpCut(ctx, m)
+}
+
+// finishLogs returns the offsets from which the logs may differ from the source's, and the first epoch after the promotion.
+func (s *standby) finishLogs(ctx context.Context, m *mirrors.Mirror) (ends map[server.TopicID][]int64, epoch int32, _ error) {
+	rewrites, err := s.removeIncomplete(ctx, m)
+	if err != nil {
+		return nil, 0, err
+	}
+	m, err = s.mirror()
+	if err != nil {
+		return nil, 0, err
+	}
+	ends, err = s.closeLogs(ctx, m.Standby.Epoch)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, r := range rewrites {
+		offsets := ends[server.TopicID(m.Topics[r.Topic].LocalID)]
+		if offsets[r.Number] != r.End {
+			return nil, 0, fmt.Errorf("%s has changed while its incomplete transactions were removed", r.Partition)
+		}
+		offsets[r.Number] = r.From
+	}
+	return ends, m.Standby.Epoch, nil
 }
 
 // closeLogs returns the final ends of the copies. No copier can append in the new epoch.

@@ -347,7 +347,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.
 func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offsetsync.Partition]offsetsync.Log, omitted error) {
 	if r.standby != nil {
-		if err := r.awaitSourceRecords(ctx); err != nil {
+		if err := r.standby.awaitCheckpoint(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -136,6 +136,15 @@ func TrimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 	return meta.Trim{Offset: start, Epoch: lastEpoch}
 }
 
+// CompactBelow limits the compaction of a standby's logs on this node to the offsets below limits, by partition.
+func (h *Replicas) CompactBelow(e *TopicEntry, limits []int64) {
+	for _, p := range e.Partitions {
+		if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
+			log.CompactBelow(limits[p.Number])
+		}
+	}
+}
+
 // CompactableEnd is that of this node's log, or 0 if there is none.
 func (h *Replicas) CompactableEnd(id plog.ID) int64 {
 	if log, ok := h.store.Log(id); ok {

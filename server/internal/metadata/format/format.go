@@ -144,6 +144,9 @@ const (
 	// GroupConfigs are the entries with the configs of consumer groups, and the errors.deadletterqueue configs of a queue. An
 	// older node would expire offsets too early, and copy records into dead letters that must not have them.
 	GroupConfigs Feature = 9
+	// StandbyCuts are the entries and records that tell a standby which transactions are whole. An older controller would
+	// copy state without updating them, and put the entries into backups.
+	StandbyCuts Feature = 9
 	// SuccessStatus is the parameter success_status of a signed URL. It is not stored, but an older node rejects it.
 	SuccessStatus Feature = 9
 )

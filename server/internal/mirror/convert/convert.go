@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/server/internal/mirror/txncut"
 	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -22,6 +23,8 @@ const (
 	atMagic  = 16
 	// maxGap limits a hole, which needs a batch for every 2^31 offsets, and a segment for every 2^32.
 	maxGap = 1 << 44
+	// MaxProducer excludes the producer ids of restored transactions, which no cluster has issued.
+	MaxProducer = 1 << 61
 )
 
 // Input is one partition of a Fetch response.
@@ -33,8 +36,11 @@ type Input struct {
 	MaxBatch int   // in bytes
 	// Chronik keeps the fence records and idempotency marks, which mean nothing in another broker's log.
 	Chronik bool
-	// Producers keeps the sequences of idempotent producers, so that a standby recognizes their retries.
+	// Producers keeps the sequences of idempotent producers, so that a standby recognizes their retries. It also
+	// gives committed transactions the stamps of package txncut.
 	Producers bool
+	// Omit, if set, selects batches that become holes.
+	Omit func(*record.Header) bool
 }
 
 // Output covers the offsets from Input.From to Next-1.
@@ -115,6 +121,8 @@ func (c *converter) batch(batch []byte) error {
 		return fmt.Errorf("%w: it claims to begin at offset %d", record.ErrOffsets, h.BaseOffset)
 	}
 	keep, err := c.keeps(batch, &h)
+	keep = keep && (c.in.Omit == nil || !c.in.Omit(&h))
+	stamp := c.in.Producers && h.Transactional() && h.ProducerID < MaxProducer
 	switch {
 	case err != nil:
 		return err
@@ -138,16 +146,31 @@ func (c *converter) batch(batch []byte) error {
 		if c.in.Chronik {
 			marks = partition.MarkUpload
 		}
+		producer := h.ProducerID
 		h, _ = record.ParseHeader(batch) // it may have been cut
-		if c.in.Producers {
+		if c.in.Producers && !txncut.Stamped(&h) {
 			record.DetachKeepingProducer(batch, h, marks)
 		} else {
 			record.Detach(batch, h, marks)
 		}
+		if stamp {
+			txncut.Stamp(batch, producer)
+		}
 		c.fill(h.BaseOffset)
 		c.out.Batches, c.covered = append(c.out.Batches, batch), c.out.Next
+	} else if stamp {
+		c.stampCommit(batch, &h)
 	}
 	return nil
+}
+
+// stampCommit gives a commit marker a hole of its own.
+func (c *converter) stampCommit(batch []byte, h *record.Header) {
+	if m, ok, _ := record.ParseMarker(batch); ok && m.Commit && h.BaseOffset >= c.covered { // Only Chronik's markers have a number.
+		c.fill(h.BaseOffset)
+		c.fill(h.NextOffset())
+		txncut.StampCommit(c.out.Batches[len(c.out.Batches)-1], &m)
+	}
 }
 
 // keeps follows the transactions as Kafka's consumer does, so it must see every batch in order.

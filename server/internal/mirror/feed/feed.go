@@ -27,6 +27,9 @@ type Request struct {
 	// Cluster, if set, is the id that the source must have.
 	Cluster string        `json:"cluster,omitempty"`
 	Fence   *FenceRequest `json:"fence,omitempty"`
+	// Stable asks for the last stable offsets. Decisions asks that Logs include those of package txncut.
+	Stable    bool `json:"stable,omitempty"`
+	Decisions bool `json:"decisions,omitempty"`
 	// Logs asks for the changes of all Logs. It has the positions of those that were read before.
 	Logs     *[]Position `json:"logs,omitempty"`
 	Metadata *Cursor     `json:"metadata,omitempty"`
@@ -65,6 +68,9 @@ type Response struct {
 	Logs     []Changes `json:"logs,omitempty"`
 	Metadata *Metadata `json:"metadata,omitempty"` // nil if nothing has changed
 	Ends     Ends      `json:"ends,omitempty"`
+	// Decisions is set if the source has honored Request.Decisions. Release 0.5.0 ignores it, and Request.Stable.
+	Decisions bool `json:"decisions,omitempty"`
+	Stable    Ends `json:"stable,omitempty"`
 	// Final completes Ends, and Unsettled has the partitions whose ends may still move. Only a read-only source sets them.
 	Final     map[uuid.UUID][]FinalOffsets `json:"final,omitempty"`
 	Unsettled []string                     `json:"unsettled,omitempty"`

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/mirror/txncut"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -43,6 +44,8 @@ type Position struct {
 	Epoch     int32  `json:"epoch"` // of the last batch
 	// Written is when the last batch was written, in Unix milliseconds. No later tombstone is older.
 	Written int64 `json:"written"`
+	// Decisions is set if the records of Kafka's transactions are read too, as the decisions of package txncut.
+	Decisions bool `json:"decisions,omitempty"`
 }
 
 // Changes has the latest record of each key that was written after a Position, up to the end of the log. An
@@ -53,6 +56,8 @@ type Changes struct {
 	All     bool             `json:"all,omitempty"` // no other key exists
 	Records []Record         `json:"records,omitempty"`
 	Error   string           `json:"error,omitempty"`
+	// Commits has, by topic and partition, the number of the last committed transaction that wrote there.
+	Commits map[string]map[int32]int64 `json:"commits,omitempty"`
 }
 
 // Record deletes its key if it has no value.
@@ -64,13 +69,15 @@ type Record struct {
 }
 
 // logs omits the partitions without changes.
-func (s *Server) logs(ctx context.Context, positions []Position) (list []Changes) {
+func (s *Server) logs(ctx context.Context, positions []Position, decisions bool) (list []Changes) {
 	topics, size := Logs(s.Cache), 0
 	for i, partitions := range Offsets(ctx, s.Broker, topics) {
 		t := topics[i]
 		for _, p := range partitions {
-			c := Changes{Position: Position{Topic: p.Topic, Partition: p.Partition}}
-			known := slices.IndexFunc(positions, func(at Position) bool { return at.Topic == p.Topic && at.Partition == p.Partition })
+			c := Changes{Position: Position{Topic: p.Topic, Partition: p.Partition, Decisions: decisions}}
+			known := slices.IndexFunc(positions, func(at Position) bool {
+				return at.Topic == p.Topic && at.Partition == p.Partition && at.Decisions == decisions
+			})
 			if known >= 0 {
 				c.Position = positions[known]
 			}
@@ -160,7 +167,7 @@ func ReadChanges(ctx context.Context, log Reader, from Position, tombstonesLast 
 		return c.collect(&reader, latest)
 	})
 	if !c.All && (err == nil && !continues || errors.Is(err, errStartOver) || errors.Is(err, server.ErrOffsetBeyondEnd)) {
-		return ReadChanges(ctx, log, Position{Topic: from.Topic, Partition: from.Partition}, tombstonesLast)
+		return ReadChanges(ctx, log, Position{Topic: from.Topic, Partition: from.Partition, Decisions: from.Decisions}, tombstonesLast)
 	} else if err != nil {
 		return c, err
 	}
@@ -171,30 +178,62 @@ func ReadChanges(ctx context.Context, log Reader, from Position, tombstonesLast 
 	return c, nil
 }
 
-// collect keeps of the transaction log what a backup does: the committed HTTP transactions that have an id.
+// collect keeps of the transaction log what a backup does: the committed HTTP transactions that have an id. It also
+// keeps the decisions. Those are either derived from the transactions, or were stored by a standby.
 func (c *Changes) collect(reader *record.Reader, latest map[string]*Record) error {
 	for rec := (record.Record{}); reader.Next(&rec); {
-		if c.Topic == transactions.Topic {
-			e, _, err := txn.Parse(rec.Key, rec.Value)
-			if err != nil {
-				return err
-			} else if q := e.Request; !e.OfRequest || q != nil && (q.Unnamed || !q.Committed) {
-				continue
-			}
-		}
-		if c.All && rec.Value == nil {
-			delete(latest, string(rec.Key))
+		if c.Topic != transactions.Topic || txncut.IsKey(rec.Key) && !c.Decisions {
+			c.keep(&rec, latest)
 			continue
 		}
-		r := latest[string(rec.Key)]
-		if r == nil {
-			r = &Record{Key: bytes.Clone(rec.Key)}
-			latest[string(rec.Key)] = r
-		}
-		r.Value, r.Headers, r.offset = bytes.Clone(rec.Value), nil, rec.Offset
-		for _, h := range rec.Headers {
-			r.Headers = append(r.Headers, record.HeaderKV{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+		e, known, err := txn.Parse(rec.Key, rec.Value)
+		switch q := e.Request; {
+		case err != nil:
+			return err
+		case e.OfRequest && (q == nil || !q.Unnamed && q.Committed):
+			c.keep(&rec, latest)
+		case known && !e.OfRequest && c.Decisions:
+			c.keepDecision(&e, rec.Offset, latest)
 		}
 	}
 	return reader.Err()
+}
+
+func (c *Changes) keep(rec *record.Record, latest map[string]*Record) {
+	if c.All && rec.Value == nil {
+		delete(latest, string(rec.Key))
+		return
+	}
+	r := latest[string(rec.Key)]
+	if r == nil {
+		r = &Record{Key: bytes.Clone(rec.Key)}
+		latest[string(rec.Key)] = r
+	}
+	r.Value, r.Headers, r.offset = bytes.Clone(rec.Value), nil, rec.Offset
+	for _, h := range rec.Headers {
+		r.Headers = append(r.Headers, record.HeaderKV{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+}
+
+func (c *Changes) keepDecision(e *txn.Entry, offset int64, latest map[string]*Record) {
+	if e.Txn == nil {
+		for _, key := range txncut.Keys(e.ID) {
+			c.keep(&record.Record{Key: key, Offset: offset}, latest)
+		}
+		return
+	}
+	key, value := txncut.Encode(e.Txn, offset)
+	c.keep(&record.Record{Key: key, Value: value, Offset: offset}, latest)
+	if e.Txn.State != txn.PrepareCommit {
+		return
+	}
+	if c.Commits == nil {
+		c.Commits = map[string]map[int32]int64{}
+	}
+	for _, p := range e.Txn.Partitions {
+		if c.Commits[p.Topic] == nil {
+			c.Commits[p.Topic] = map[int32]int64{}
+		}
+		c.Commits[p.Topic][p.Partition] = offset + 1
+	}
 }

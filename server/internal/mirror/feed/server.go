@@ -82,8 +82,12 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 			return err
 		}
 	}
+	res.Decisions = req.Decisions && s.Meta.Allows(format.StandbyCuts) // Any node may get the next request.
+	if req.Stable && res.Decisions {
+		res.Stable = s.stable(ctx)
+	}
 	if req.Logs != nil {
-		res.Logs = s.logs(ctx, *req.Logs)
+		res.Logs = s.logs(ctx, *req.Logs, res.Decisions)
 	}
 	if err := cmp.Or(s.Meta.AwaitCommitted(ctx), s.Meta.AwaitApplied(ctx)); err != nil {
 		return err
@@ -203,6 +207,18 @@ func Topics(log *metalog.Log, cache *hosted.Cache) []*hosted.TopicEntry {
 	return slices.DeleteFunc(slices.Clone(cache.All()), func(e *hosted.TopicEntry) bool {
 		return e.Topic.Internal || log.RestoreState(e.Topic.ID).Incomplete()
 	})
+}
+
+// stable returns 0 for a partition without a leader.
+func (s *Server) stable(ctx context.Context) Ends {
+	stable, topics := Ends{}, Topics(s.Meta, s.Cache)
+	for i, partitions := range Offsets(ctx, s.Broker, topics) {
+		id := uuid.UUID(topics[i].Topic.ID)
+		for _, p := range partitions {
+			stable[id] = append(stable[id], p.Offsets.LastStable)
+		}
+	}
+	return stable
 }
 
 func (s *Server) ends(ctx context.Context, res *Response) error {
