@@ -36,7 +36,7 @@ func (s *standby) failBack(promoted *standby, model *jobModel) {
 		s.disturb(pick(s.rng, s.controller(), s.anyNode()), "the adoption")
 	}
 	notes := s.awaitState().SetAside
-	s.verifyUncopied(before, promoted.promotedEnds(), without(s.uncopiedTopics(), foreign), notes)
+	s.verifyUncopied(before, promoted.forks(), without(s.uncopiedTopics(), foreign), notes)
 
 	s.startClients()
 	defer s.clients.Wait()

@@ -126,6 +126,8 @@ func (s *standby) failOver() *jobModel {
 	r.workers.Wait()
 	r.clock.jump(longDelay)
 	r.expireTransactions()
+	s.aside = *s.readSetAside()
+	s.verifyWholeTransactions()
 	s.verifyPromoted()
 	s.verifyCopy()
 	s.verifyCursors()

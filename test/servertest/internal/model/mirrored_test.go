@@ -188,10 +188,11 @@ func (s *standby) compare(source, here *logs, ends map[partitionID]int64, status
 				check.violate(nil, "false report: %v has %+v, but is said to have lost %v", p, r, lost)
 			}
 		}
-		required := append(plain(source.records[p]), acked[p]...)
+		aside := byOffset(s.aside.records[p])
+		required := slices.DeleteFunc(append(plain(source.records[p]), acked[p]...), func(r storedRecord) bool { return aside[r.Offset].storedRecord == r })
 		if p.topic == table { // each cluster compacts on its own
 			required = liveRecords(required)
-			if extra := without(liveRecords(plain(copied)), required); end == source.ranges[p].End && len(extra) > 0 {
+			if extra := without(liveRecords(plain(copied)), required); end == source.ranges[p].End && len(aside) == 0 && len(extra) > 0 {
 				if stale = true; !s.r.tombstonesMayExpire() {
 					check.violate(nil, "wrong copy: the source has deleted or replaced %v of %v", extra, p)
 				}

@@ -237,7 +237,7 @@ func (s *standby) verifyPromoted() {
 	if !s.plan.throttled { // Verify obeys the throttle, which a promoted mirror keeps.
 		// After a forced promotion, the source may have removed a key's value and the tombstone that was never copied.
 		s.runVerify(func(p partitionID) bool {
-			return p.topic == table && (stale || s.plan.forced && r.tombstonesMayExpire())
+			return s.aside.has(p) || p.topic == table && (stale || s.plan.forced && r.tombstonesMayExpire())
 		})
 	}
 	r.note("the standby was promoted at %v; its clients had %s", ends, s.local.summary())

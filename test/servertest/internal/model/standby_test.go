@@ -86,6 +86,7 @@ type standby struct {
 	stopClients context.CancelFunc
 	promoting   atomic.Bool // set before the first request for the promotion
 	promotion   apiclient.MirrorPromotion
+	aside       logs // what a forced promotion has removed from the logs
 
 	mu sync.Mutex
 	// connected is canceled while the standby is cut off from the source.

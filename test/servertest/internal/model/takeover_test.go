@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	apiclient "github.com/chroniklog/chronik/server/client"
 )
 
 // retriedTransactions is how many are sent again from either side of the state's time.
@@ -24,10 +26,77 @@ func (s *standby) promotedEnds() map[partitionID]int64 {
 	return ends
 }
 
+// readSetAside returns the records of incomplete transactions by their original partitions. A range starts where they do.
+func (s *standby) readSetAside() *logs {
+	var topics []string
+	for _, note := range s.awaitStatus("the standby has a status", func(*apiclient.Mirror) error { return nil }).SetAside {
+		if _, topic, found := strings.Cut(note, "may be incomplete are in topic "); found {
+			topics = append(topics, topic)
+		}
+	}
+	all, aside := s.r.readTopics(s.client, s.anyNode(), topics), &logs{ranges: map[partitionID]offsetRange{}, records: map[partitionID][]copiedRecord{}}
+	for p, records := range all.records {
+		if original := (partitionID{strings.SplitN(p.topic, ".", 4)[3], p.partition}); len(records) > 0 {
+			aside.ranges[original], aside.records[original] = all.ranges[p], records
+		}
+	}
+	return aside
+}
+
+// forks are the offsets from which the promoted logs differ from the source's.
+func (s *standby) forks() map[partitionID]int64 {
+	ends := s.promotedEnds()
+	for p, bounds := range s.aside.ranges {
+		ends[p] = bounds.Start
+	}
+	return ends
+}
+
+// withoutSetAside removes the records that the promotion has set aside from logs of the source.
+func (s *standby) withoutSetAside(source *logs) *logs {
+	for p, records := range s.aside.records {
+		source.records[p] = without(source.records[p], records)
+	}
+	return source
+}
+
+// verifyWholeTransactions requires that only transactions are set aside, and that none has lost only some of its records.
+func (s *standby) verifyWholeTransactions() {
+	r, ends := s.r, s.promotedEnds()
+	source, here := r.readLogs(s.source.client, 1), r.readLogs(s.client, 1)
+	check, count := newChecker(r.history, nil, nil), 0
+	isTransaction := func(w *write) bool {
+		return w != nil && (strings.Contains(w.operation, "transaction") || w.request != nil && w.request.transaction)
+	}
+	present := map[*write]bool{}
+	for p := range here.ranges {
+		for _, record := range here.between(p, 0, ends[p]) {
+			present[check.byValue[record.Value]] = true
+		}
+	}
+	for p, bounds := range here.ranges {
+		for _, record := range without(source.between(p, bounds.Start, math.MaxInt64), here.records[p]) {
+			// Compaction removes records of the table, and a transaction that may repeat has several copies.
+			if w := check.byValue[record.Value]; isTransaction(w) && present[w] && !w.mayRepeat && p.topic != table {
+				check.violate([]*write{w}, "partial transaction: %v lacks %+v", p, record)
+			}
+		}
+		for _, record := range s.aside.records[p] {
+			count++
+			if w := check.byValue[record.Value]; w != nil && (!isTransaction(w) || present[w] && !w.mayRepeat) {
+				check.violate([]*write{w}, "set aside without a cause: %v had %+v", p, record)
+			}
+		}
+	}
+	r.note("  %d records of transactions are set aside", count)
+	r.report("the promoted standby", check.found)
+	r.wait(0)
+}
+
 // verifyCopy compares all topics up to the promotion. After a planned one, the source must have nothing else.
 func (s *standby) verifyCopy() {
 	r, ends := s.r, s.promotedEnds()
-	source, here := r.readTopics(s.source.client, 1, r.publicTopics()), r.readTopics(s.client, s.anyNode(), r.publicTopics())
+	source, here := s.withoutSetAside(r.readTopics(s.source.client, 1, r.publicTopics())), r.readTopics(s.client, s.anyNode(), r.publicTopics())
 	s.checkReport(source)
 	for p, there := range source.ranges {
 		start := here.ranges[p].Start
@@ -68,7 +137,7 @@ func (r *run) difference(p partitionID, original, copied *logs, from, to int64) 
 func (s *standby) verifyCursors() {
 	r, here := s.r, s.r.readTopics(s.client, 1, []string{events, feed})
 	written := map[string][]storedRecord{} // by the path of a partition or topic
-	for p, end := range s.promotedEnds() {
+	for p, end := range s.forks() {
 		for _, path := range []string{p.path(), "/v1/topics/" + p.topic} {
 			if here.has(p) {
 				written[path] = append(written[path], plain(here.between(p, end, math.MaxInt64))...)

@@ -1,0 +1,232 @@
+package servertest
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+func transfer(t *testing.T, n *Node, id string) (duplicate bool) {
+	t.Helper()
+	var result struct{ Duplicate bool }
+	body := fmt.Sprintf(`{"id":%q,"produce":[{"topic":"t","key":"k","value":%[1]q},{"topic":"credits","value":%[1]q}]}`, id)
+	call(t, n, "POST /v1/transactions", body, jsonType).want(t, http.StatusOK).decode(t, &result)
+	return result.Duplicate
+}
+
+// copyHalfOfTransactions leaves the standby with the records of two transactions in t, but not with those in credits.
+func copyHalfOfTransactions(t *testing.T, source, n *Node) {
+	t.Helper()
+	createSourceTopic(t, source, "credits", 1, nil)
+	produce(t, source, "in", "input")
+	commitOffset(t, source, "g", "in", 0)
+	transfer(t, source, "whole")
+	awaitStandby(t, n)
+	openKafkaTransaction(t, source, "credits", "open") // It holds back the later records of that topic.
+	cl := openKafkaTransaction(t, source, "t", "kafka")
+	produce(t, source, "t?key=between", "between", "Idempotency-Key: between")
+	err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "credits", Value: []byte("kafka")}).FirstErr()
+	if err := errors.Join(err, cl.EndTransaction(t.Context(), kgo.TryCommit)); err != nil {
+		t.Fatal(err)
+	}
+	transfer(t, source, "half")
+	commitOffset(t, source, "g", "in", 1)
+	produce(t, source, "t?partition=0", "after", "Producer-Id: p", "Producer-Epoch: 0", "Producer-Seq: 0")
+	settled(t, source, "t", 0)
+	awaitCopied(t, source, n, "t")
+	awaitStandby(t, n, "metadata")
+}
+
+func wantWarning(t *testing.T, warnings []string, parts ...string) {
+	t.Helper()
+	if !slices.ContainsFunc(warnings, func(w string) bool {
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(w, part) })
+	}) {
+		t.Errorf("no warning has %q: %q", parts, warnings)
+	}
+}
+
+// wantWholeTransactions checks the promoted standby of copyHalfOfTransactions.
+func wantWholeTransactions(t *testing.T, n *Node) {
+	t.Helper()
+	m := awaitMirror(t, n, "the end of the promotion", func(m client.Mirror) bool { return m.Promotion.State == "complete" })
+	wantWarning(t, m.Promotion.Warnings, "are set aside in the topics uncopied.2", "t/0 has 2 from offset 2")
+	wantValues(t, n, "t", "whole", "between", "after")
+	wantValues(t, n, "credits", "whole")
+	if got := setAside(t, n, m, "t"); got != "kafka half" {
+		t.Errorf("%q is set aside", got)
+	}
+	if left := call(t, n, "GET /v1/topics?prefix=uncopied.", ""); strings.Contains(string(left.body), "uncopied.") {
+		t.Errorf("a temporary topic remains: %s", left.body)
+	}
+	if at := committedOffset(t, n, "g", "in"); at != 0 {
+		t.Errorf("the group continues at %d, although its output is set aside", at)
+	}
+}
+
+//test:race
+func TestForcedPromotionKeepsTransactionsWhole(t *testing.T) {
+	source, n := startStandby(t)
+	copyHalfOfTransactions(t, source, n)
+	cursor := readFromCursor(t, source, "", "whole kafka between half after")
+	source.Kill()
+	n.Restart()
+	preview, err := checked(t, n).PromoteMirror(t.Context(), "m", client.MirrorPromoteOptions{Force: true, DryRun: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantWarning(t, preview.Warnings, "are set aside", "t/0 has 2 from offset 2")
+	wantValues(t, n, "t", "whole", "kafka", "between", "half", "after")
+
+	beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+	wantWholeTransactions(t, n)
+	wantJobValues(t, n, "after", "between", "whole")
+	produce(t, n, "t?key=between", "between", "Idempotency-Key: between")
+	produce(t, n, "t?partition=0", "after", "Producer-Id: p", "Producer-Epoch: 0", "Producer-Seq: 0")
+	if !transfer(t, n, "whole") || transfer(t, n, "half") {
+		t.Error("exactly the transaction that was kept must count as committed")
+	}
+	wantValues(t, n, "t", "whole", "between", "after", "half")
+	readFromCursor(t, n, cursor, "between after half")
+}
+
+func TestFailbackDropsTheTransactionsThatWereSetAside(t *testing.T) {
+	parallel(t)
+	old, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createWorkQueue(t, old)
+	createMirror(t, n, standbySettings(false, old))
+	createSourceTopic(t, old, "credits", 1, nil)
+	transfer(t, old, "whole")
+	awaitStandby(t, n)
+	open := openKafkaTransaction(t, old, "credits", "open")
+	transfer(t, old, "half")
+	produce(t, old, "t", "after")
+	awaitCopied(t, old, n, "t")
+	promoteStandby(t, n, true)
+	if err := open.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	createMirror(t, old, standbySettings(true, n))
+	awaitStandby(t, old)
+	wantValues(t, old, "t", "whole", "after")
+	wantVerified(t, old)
+}
+
+func TestForcedPromotionSurvivesCrashesWhileItSetsAside(t *testing.T) {
+	epochAbove := func(epoch int32) func(*Node) bool {
+		return func(n *Node) bool {
+			p, err := n.Broker.PartitionState("t", 0)
+			return err == nil && p.LeaderEpoch > epoch
+		}
+	}
+	for name, reached := range map[string]func(*Node) bool{
+		"saving":     func(n *Node) bool { list, _ := n.Broker.Topics("uncopied.", "", 1); return len(list) > 0 },
+		"truncating": epochAbove(0),
+		"closing":    epochAbove(255),
+	} {
+		t.Run(name, func(t *testing.T) {
+			source, n := startStandby(t)
+			copyHalfOfTransactions(t, source, n)
+			beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+			for !reached(n) && t.Context().Err() == nil { // A pause would miss the step.
+				runtime.Gosched()
+			}
+			n.Kill()
+			n.start()
+			wantWholeTransactions(t, n)
+		})
+	}
+}
+
+func TestReplicaThatMissedAForcedPromotionDropsHalfTransactions(t *testing.T) {
+	parallel(t)
+	source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
+	createWorkQueue(t, source)
+	settings := standbySettings(false, source)
+	settings.ReplicationFactor = 3
+	createMirror(t, c.Nodes[0], settings)
+	copyHalfOfTransactions(t, source, c.Nodes[0])
+	leader := partitions(t, c.Nodes[0], "t")[0].Leader
+	down, n := c.Nodes[leader-1], c.Nodes[leader%3]
+	source.Kill()
+	c.Stop(down)
+	beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+	wantWholeTransactions(t, n)
+	down.start()
+	wait.Until(t, "the return of the replica", func() bool { return len(partitions(t, n, "t")[0].ISR) == 3 })
+	wantValuesInLogs(t, down, "t", "whole", "between", "after")
+}
+
+func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
+	source, n := startStandby(t)
+	createSourceTopic(t, source, "credits", 1, nil)
+	call(t, source, "PATCH /v1/topics/t", `{"configs":{"cleanup.policy":"compact","max.compaction.lag.ms":"1","min.cleanable.dirty.ratio":"0"}}`,
+		"Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	transfer(t, source, "replaced")
+	transfer(t, source, "whole")
+	awaitCopied(t, source, n, "t")
+	wait.Until(t, "the compaction of whole transactions", func() bool {
+		return n.Node().Maintain(t.Context()) == nil && values(t, n, "t", 0, "")[0] == "whole"
+	})
+	openKafkaTransaction(t, source, "credits", "open")
+	transfer(t, source, "half")
+	awaitCopied(t, source, n, "t")
+	for range 5 {
+		awaitStandby(t, n, "metadata")
+		if err := n.Node().Maintain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	promoteStandby(t, n, true)
+	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
+}
+
+func TestStandbyStateLeavesUnrelatedPartitionsOut(t *testing.T) {
+	parallel(t)
+	c, n := StartCluster(t, 3, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	source := c.Nodes[0]
+	for _, name := range []string{"offline", "__transaction_state"} {
+		spec, ensure := server.TopicSpec{Name: name, Assignment: [][]server.NodeID{{3}}}, source.Broker.CreateTopic
+		if name != "offline" {
+			spec.Assignment, spec.Configs, ensure = [][]server.NodeID{{1}, {3}}, map[string]string{"cleanup.policy": "compact"}, source.Broker.EnsureInternalTopic
+		}
+		if _, err := ensure(t.Context(), spec); err != nil {
+			t.Fatal(err)
+		}
+	}
+	createWorkQueue(t, source)
+	createSourceTopic(t, source, "held", 1, nil)
+	commitWithID(t, source, "offline", "earlier") // A transaction that was copied does not make the partition related.
+	commitOffset(t, source, "g", "t", 0)
+	createMirror(t, n, standbySettings(false, c.Nodes[:2]...))
+	awaitStandby(t, n)
+	openKafkaTransaction(t, source, "held", "b") // This id belongs to the first partition of the transaction log.
+	c.Stop(c.Nodes[2])
+	n.Restart()
+	produceValues(t, source, "t", "done", "waiting")
+	storedAck(t, source, `{"accept":[%q]}`, wantJobValues(t, source, "done", "waiting")["done"].Receipt)
+	commitOffset(t, source, "g", "t", 2)
+
+	awaitStandby(t, n, "groups")
+	m := awaitStandby(t, n, "groups")
+	wantWarning(t, m.Warnings, "without waiting", "offline/0 has no leader at the source", "held/0 is behind")
+	if !strings.Contains(m.Error, "__transaction_state/1") || m.LagSeconds < 1 {
+		t.Errorf("the status has the error %q, and a lag of %v s", m.Error, m.LagSeconds)
+	}
+	wantWarning(t, promoteStandby(t, n, true).Warnings, "offline/0", "held/0")
+	wantJobValues(t, n, "waiting")
+	wantValues(t, n, "offline", "earlier")
+	if at := committedOffset(t, n, "g", "t"); at != 2 {
+		t.Errorf("the group continues at %d", at)
+	}
+}
