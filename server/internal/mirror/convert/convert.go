@@ -23,8 +23,6 @@ const (
 	atMagic  = 16
 	// maxGap limits a hole, which needs a batch for every 2^31 offsets, and a segment for every 2^32.
 	maxGap = 1 << 44
-	// MaxProducer excludes the producer ids of restored transactions, which no cluster has issued.
-	MaxProducer = 1 << 61
 )
 
 // Input is one partition of a Fetch response.
@@ -122,7 +120,7 @@ func (c *converter) batch(batch []byte) error {
 	}
 	keep, err := c.keeps(batch, &h)
 	keep = keep && (c.in.Omit == nil || !c.in.Omit(&h))
-	stamp := c.in.Producers && h.Transactional() && h.ProducerID < MaxProducer
+	stamp := c.in.Producers && h.Transactional()
 	switch {
 	case err != nil:
 		return err
@@ -148,7 +146,7 @@ func (c *converter) batch(batch []byte) error {
 		}
 		producer := h.ProducerID
 		h, _ = record.ParseHeader(batch) // it may have been cut
-		if c.in.Producers && !txncut.Stamped(&h) {
+		if c.in.Producers {
 			record.DetachKeepingProducer(batch, h, marks)
 		} else {
 			record.Detach(batch, h, marks)

@@ -29,6 +29,8 @@ const (
 	commitWait     = time.Second
 	// producerStep is how much the highest producer id must grow to be stored. A promotion skips twice as many.
 	producerStep = 1 << 31
+	// maxProducer excludes the producer ids of restored transactions, which no cluster has issued.
+	maxProducer = 1 << 61
 )
 
 // session fetches the partitions that one source broker leads, in an incremental fetch session (KIP-227).
@@ -364,11 +366,11 @@ func (s *session) storeMetadata(now time.Time, results []result) error {
 			continue
 		}
 		newLeader := len(r.Batches) > 0 && p.leader.Epoch > p.progress.Leader
-		if len(r.Epochs) > 0 || newLeader || r.Producer >= p.progress.Producer+producerStep && r.Producer < convert.MaxProducer {
+		if len(r.Epochs) > 0 || newLeader || r.Producer >= p.progress.Producer+producerStep && r.Producer < maxProducer {
 			if p.progress.AddEpochs(r.Epochs...); len(r.Epochs) > 0 {
 				p.epoch = r.Epochs[len(r.Epochs)-1].Epoch
 			}
-			if r.Producer < convert.MaxProducer {
+			if r.Producer < maxProducer {
 				p.progress.Producer = max(p.progress.Producer, r.Producer)
 			}
 			p.progress.Leader = max(p.progress.Leader, p.leader.Epoch)

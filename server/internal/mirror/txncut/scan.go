@@ -7,14 +7,17 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Excluded has, by producer, the offset from which its stamped batches in a partition are set aside. A producer's
+// maxProducer excludes the producer ids of restored transactions, which no coordinator knows.
+const maxProducer = 1 << 61
+
+// Excluded has, by producer, the offset from which its batches in a partition are set aside. A producer's
 // transactions follow one another, so none after an excluded transaction is included.
 type Excluded map[int64]int64
 
 // Has reports whether a batch is set aside.
 func (x Excluded) Has(h *record.Header) bool {
 	from, found := x[h.ProducerID]
-	return found && Stamped(h) && h.BaseOffset >= from
+	return found && h.BaseOffset >= from
 }
 
 // Scan reads the end of one partition. Every transaction with records before its first batch must be included.
@@ -28,11 +31,13 @@ type Scan struct {
 type tail struct {
 	first, records int64
 	number         int64 // of its last commit marker
+	stamped        bool
 }
 
 // Visit takes the batches in the order of their offsets.
 func (s *Scan) Visit(h *record.Header) {
-	if !Stamped(h) {
+	stamped := h.BaseSequence == record.NoSequence
+	if h.ProducerID < 0 || h.ProducerID >= maxProducer || h.Control() || h.Count == 0 && !stamped {
 		return
 	}
 	if s.producers == nil {
@@ -43,6 +48,7 @@ func (s *Scan) Visit(h *record.Header) {
 		t = &tail{}
 		s.producers[h.ProducerID] = t
 	}
+	t.stamped = t.stamped || stamped
 	if h.Count == 0 {
 		t.number = h.BaseTimestamp
 		if t.number <= s.Decisions[h.ProducerID].Number {
@@ -60,8 +66,12 @@ func (s *Scan) Visit(h *record.Header) {
 func (s *Scan) Result() (excluded Excluded, records int64) {
 	excluded = Excluded{}
 	for producer, t := range s.producers {
+		// The source's compaction makes committed batches look idempotent, so one stamp or a decision identifies the producer.
+		d, decided := s.Decisions[producer]
+		if !t.stamped && !decided {
+			continue
+		}
 		// Until the marker of a committing transaction is copied, the producer's last records are from that transaction.
-		d := s.Decisions[producer]
 		if t.records > 0 && (t.number >= d.Number || !slices.Contains(d.Committing, s.Partition)) {
 			excluded[producer] = t.first
 			records += t.records

@@ -33,8 +33,3 @@ func StampCommit(hole []byte, m *record.Marker) {
 	binary.BigEndian.PutUint64(hole[atBaseTimestamp:], uint64(m.Number.Offset))
 	Stamp(hole, m.ProducerID)
 }
-
-// Stamped reports whether a batch has a stamp.
-func Stamped(h *record.Header) bool {
-	return h.ProducerID >= 0 && h.BaseSequence == record.NoSequence && !h.Transactional() && !h.Control()
-}

@@ -11,10 +11,14 @@ import (
 )
 
 // headers builds a log. "a" is a record of producer a's transaction, "a7" its commit marker with the number 7, and "-" a plain record.
+// "a+" has a sequence, like the record of an idempotent producer, or of a transaction after compaction.
 func headers(t *testing.T, log string) (list []record.Header) {
 	for offset, word := range strings.Fields(log) {
 		b := record.NewBuilder(record.CodecNone)
 		b.Reset(int64(offset), 0)
+		if word[1:] == "+" {
+			b.SetProducer(int64(word[0]), 0, 0)
+		}
 		b.Append(1, nil, []byte(word), nil)
 		batch := b.Build(nil)
 		if number, err := strconv.ParseInt(word[1:], 10, 64); err == nil {
@@ -42,6 +46,8 @@ func TestScan(t *testing.T) {
 		"included":                          {"a a5 - a a7", nil, nil},
 		"decided later":                     {"a a7 a - a a9 a a11", nil, []int64{2, 4, 6}},
 		"unknown producer":                  {"b - b3", nil, []int64{0}},
+		"idempotent":                        {"b+ b+", nil, nil},
+		"compacted at the source":           {"a+ a7 a+ b+ b3", nil, []int64{2, 3}},
 		"interleaved":                       {"b a b a7 b3", nil, []int64{0, 2}},
 		"later, without its marker":         {"a a7 a", nil, []int64{2}},
 		"a later marker without records":    {"a a7 a9", nil, nil},

@@ -52,12 +52,12 @@ func (s *standby) forks() map[partitionID]int64 {
 	return ends
 }
 
-// withoutSetAside removes the records that the promotion has set aside from logs of the source.
-func (s *standby) withoutSetAside(source *logs) *logs {
+// withSetAside returns the records that the promotion has set aside to the standby's logs.
+func (s *standby) withSetAside(here *logs) *logs {
 	for p, records := range s.aside.records {
-		source.records[p] = without(source.records[p], records)
+		here.records[p] = append(here.records[p], records...)
 	}
-	return source
+	return here
 }
 
 // verifyWholeTransactions requires that only transactions are set aside, and that none has lost only some of its records.
@@ -71,7 +71,9 @@ func (s *standby) verifyWholeTransactions() {
 	present := map[*write]bool{}
 	for p := range here.ranges {
 		for _, record := range here.between(p, 0, ends[p]) {
-			present[check.byValue[record.Value]] = true
+			if record.Value != "" { // A tombstone does not identify its write.
+				present[check.byValue[record.Value]] = true
+			}
 		}
 	}
 	for p, bounds := range here.ranges {
@@ -83,7 +85,7 @@ func (s *standby) verifyWholeTransactions() {
 		}
 		for _, record := range s.aside.records[p] {
 			count++
-			if w := check.byValue[record.Value]; w != nil && (!isTransaction(w) || present[w] && !w.mayRepeat) {
+			if w := check.byValue[record.Value]; w != nil && record.Value != "" && (!isTransaction(w) || present[w] && !w.mayRepeat) {
 				check.violate([]*write{w}, "set aside without a cause: %v had %+v", p, record)
 			}
 		}
@@ -96,7 +98,7 @@ func (s *standby) verifyWholeTransactions() {
 // verifyCopy compares all topics up to the promotion. After a planned one, the source must have nothing else.
 func (s *standby) verifyCopy() {
 	r, ends := s.r, s.promotedEnds()
-	source, here := s.withoutSetAside(r.readTopics(s.source.client, 1, r.publicTopics())), r.readTopics(s.client, s.anyNode(), r.publicTopics())
+	source, here := r.readTopics(s.source.client, 1, r.publicTopics()), s.withSetAside(r.readTopics(s.client, s.anyNode(), r.publicTopics()))
 	s.checkReport(source)
 	for p, there := range source.ranges {
 		start := here.ranges[p].Start
