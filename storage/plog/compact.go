@@ -3,6 +3,7 @@ package plog
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -91,8 +92,18 @@ type compaction struct {
 // errTruncated stops a compaction pass or a Stream whose log was truncated or deleted concurrently.
 var errTruncated = errors.New("the log was truncated")
 
-// CompactBelow sets the offset for Config.LimitCompaction.
-func (l *Log) CompactBelow(offset int64) { l.compactBelow.Store(offset) }
+// Settle sets the offset below which the records of a provisional log are final. It is 0 when the log is opened.
+func (l *Log) Settle(offset int64) { l.settled.Store(offset) }
+
+// SettledEnd returns the offset below which committed records are final.
+func (l *Log) SettledEnd() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cfg.Provisional {
+		return l.settled.Load()
+	}
+	return math.MaxInt64
+}
 
 // planCompaction returns the next compaction pass for the log, or nil if none is due.
 func (l *Log) planCompaction(now int64) *compaction {
@@ -115,7 +126,7 @@ func (l *Log) planCompaction(now int64) *compaction {
 		if !seg.Sealed || seg.Synced != seg.End || seg.Known != seg.End || seg.End.Next > c.hw {
 			break
 		}
-		if l.cfg.LimitCompaction && seg.End.Next > l.compactBelow.Load() {
+		if l.cfg.Provisional && seg.End.Next > l.settled.Load() {
 			break
 		}
 		if l.cfg.MinCompactionLag > 0 && seg.End.Next > l.cleaned && newestTime(seg) > young {

@@ -22,8 +22,8 @@ type Log struct {
 	hw, stable          atomic.Int64
 	purged, localPurged atomic.Int64
 	backlogEnd          atomic.Int64 // see ExpectBacklog
-	// compactBelow is the offset for Config.LimitCompaction.
-	compactBelow atomic.Int64
+	// settled is the offset that was passed to Settle.
+	settled atomic.Int64
 	// purgeLimit is the offset from which compaction must keep tombstones and transaction markers; see LimitPurge.
 	purgeLimit  atomic.Int64
 	purgePauses atomic.Int32 // see PausePurge

@@ -176,8 +176,8 @@ type Config struct {
 	LocalRetentionBytes int64
 	// Compact keeps only the last record of each key (cleanup.policy=compact).
 	Compact bool
-	// LimitCompaction keeps compaction below the offset of Log.CompactBelow, which is 0 when the log is opened.
-	LimitCompaction bool
+	// Provisional means that committed records may still be replaced, so compaction stays below Log.SettledEnd.
+	Provisional bool
 	// MinCompactionLag is the age that a record must reach before it is compacted.
 	MinCompactionLag time.Duration
 	// MaxCompactionLag forces compaction, regardless of MinDirtyRatio, when an uncompacted

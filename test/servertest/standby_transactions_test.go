@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -189,6 +190,24 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	}
 	promoteStandby(t, n, true)
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
+}
+
+func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {
+	parallel(t)
+	source := Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)))...)
+	n := Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)))...)
+	createSourceTopic(t, source, "t", 1, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "0"})
+	createSourceTopic(t, source, "credits", 1, nil)
+	createMirror(t, n, standbySettings(false, source))
+	transfer(t, source, "whole")
+	awaitStandby(t, n)
+	awaitTiered(t, n, "t", "the upload of the whole transaction", func(v tieredView) bool { return v.RemoteEnd == 2 })
+	openKafkaTransaction(t, source, "credits", "open")
+	transfer(t, source, "half")
+	awaitCopied(t, source, n, "t")
+	createPoint(t, n) // It uploads all that it may.
+	promoteStandby(t, n, true)
+	wantValues(t, n, "t", "whole")
 }
 
 func TestStandbyStateLeavesUnrelatedPartitionsOut(t *testing.T) {

@@ -222,7 +222,7 @@ func (s *Service) keepSourceEnds() {
 		ctx, cancel := context.WithTimeout(s.ctx, choreTimeout)
 		_ = s.catalog.SaveSourceEnds(ctx, s.unsavedSourceEnds()) // the next round repeats it
 		cancel()
-		s.limitCompaction()
+		s.settleLogs()
 	}
 }
 

@@ -75,18 +75,21 @@ func (s *standby) forgetCut(ctx context.Context) error {
 	return s.copySpace(ctx, spaceCopy{Space: spaces.StandbyCut})
 }
 
-// limitCompaction keeps a record that may be set aside from replacing an older value of its key.
-func (s *Service) limitCompaction() {
+// settleLogs keeps a record that may be set aside from replacing an older value of its key, and from being tiered.
+func (s *Service) settleLogs() {
+	if s.meta.ReadOnly().Standby.Mirror == "" {
+		return
+	}
 	limited := len(s.meta.Entries(spaces.StandbyCut)) > 0
 	for _, e := range s.replicas.Cache().All() {
-		if !e.Limits.Standby || !e.Values.Compact {
+		if !e.Limits.Standby {
 			continue
 		}
 		limits := slices.Repeat([]int64{math.MaxInt64}, len(e.Partitions))
 		if limited {
 			limits = s.floors(uuid.UUID(e.Topic.ID), len(e.Partitions))
 		}
-		s.replicas.CompactBelow(e, limits)
+		s.replicas.Settle(e, limits)
 	}
 }
 

@@ -86,6 +86,13 @@
     - "server/internal/base/csvjson: Options.StringColumns: new exported name"
     - "server/internal/base/csvjson: Options.Warn: new exported name"
 
+- reason: Only a log can hold back its compaction, and a standby tells it which records a forced promotion may still set aside.
+  changes:
+    - "server/internal/broker/hosted: Replicas.Settle: new exported name"
+    - "storage/plog: Config.Provisional: new exported name"
+    - "storage/plog: Log.Settle: new exported name"
+    - "storage/plog: Log.SettledEnd: new exported name"
+
 - reason: Only a filter sees the operands of its comparisons, and reads and queues report their mismatch.
   changes:
     - "server/search: Filter.Mismatch: new exported name"

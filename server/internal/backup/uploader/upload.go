@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // upload is one upload of a partition, whose busy semaphore the caller holds.
@@ -60,6 +61,11 @@ func (u *Uploader) begin(ctx context.Context, r *round, p *ledPartition, what re
 	}
 	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), up.limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects || c.tiered {
 		up.limit = min(up.limit, o.LastStable)
+	}
+	if settled := c.Log.SettledEnd(); c.tiered && settled < up.limit { // A promotion cannot truncate objects.
+		batch, _ := c.Log.Read(settled, o.HighWatermark, 1)
+		h, _ := record.ParseHeader(batch) // Without a batch there, the limit is 0.
+		up.limit = min(settled, h.BaseOffset)
 	}
 	up.from = c.head.Next
 	return up, nil

@@ -74,7 +74,7 @@ func (h *Replicas) logConfigIn(e *TopicEntry, s *meta.Partition) plog.Config {
 
 func (e *TopicEntry) logConfig() plog.Config {
 	cfg := logConfig(&e.Values)
-	cfg.RestoredAt, cfg.LimitCompaction = e.restoredAt, e.Limits.Standby
+	cfg.RestoredAt, cfg.Provisional = e.restoredAt, e.Limits.Standby
 	if t := e.Values.Tiering; t.Enabled {
 		if cfg.LocalRetention, cfg.LocalRetentionBytes = t.LocalRetention, t.LocalRetentionBytes; t.LocalRetention == 0 || t.LocalRetentionBytes == 0 {
 			cfg.LocalRetention = time.Millisecond

@@ -136,11 +136,11 @@ func TrimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 	return meta.Trim{Offset: start, Epoch: lastEpoch}
 }
 
-// CompactBelow limits the compaction of a standby's logs on this node to the offsets below limits, by partition.
-func (h *Replicas) CompactBelow(e *TopicEntry, limits []int64) {
+// Settle lets this node compact and tier a standby's records below limits, which are by partition.
+func (h *Replicas) Settle(e *TopicEntry, limits []int64) {
 	for _, p := range e.Partitions {
 		if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
-			log.CompactBelow(limits[p.Number])
+			log.Settle(limits[p.Number])
 		}
 	}
 }
