@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -194,8 +195,11 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 
 func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {
 	parallel(t)
-	source := Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)))...)
-	n := Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)))...)
+	start := func() *Node {
+		quick := func(o *options) { o.tuning.MirrorInterval = 100 * time.Millisecond } // withTiering replaces the tuning.
+		return Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)), []Option{quick})...)
+	}
+	source, n := start(), start()
 	createSourceTopic(t, source, "t", 1, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "0"})
 	createSourceTopic(t, source, "credits", 1, nil)
 	createMirror(t, n, standbySettings(false, source))
