@@ -182,12 +182,14 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	})
 	openKafkaTransaction(t, source, "credits", "open")
 	transfer(t, source, "half")
-	awaitCopied(t, source, n, "t")
-	for range 5 {
-		awaitStandby(t, n, "metadata")
-		if err := n.Node().Maintain(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+	for _, value := range []string{"first", "second"} { // In the time of two passes at the source, the standby would have made one.
+		produce(t, source, "t?key=other", "replaced")
+		produce(t, source, "t?key=other", value)
+		awaitCopied(t, source, n, "t")
+		wait.Until(t, "the compaction at the source", func() bool {
+			err := errors.Join(n.Node().Maintain(t.Context()), source.Node().Maintain(t.Context()))
+			return err == nil && slices.Equal(values(t, source, "t", 0, ""), []string{"half", value})
+		})
 	}
 	promoteStandby(t, n, true)
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
@@ -210,6 +212,8 @@ func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {
 	transfer(t, source, "half")
 	awaitCopied(t, source, n, "t")
 	createPoint(t, n) // It uploads all that it may.
+	awaitTiered(t, source, "t", "the upload at the source", func(v tieredView) bool { return v.RemoteEnd == 4 })
+	createPoint(t, n)
 	promoteStandby(t, n, true)
 	wantValues(t, n, "t", "whole")
 }
