@@ -172,8 +172,11 @@ func TestReplicaThatMissedAForcedPromotionDropsHalfTransactions(t *testing.T) {
 func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	source, n := startStandby(t)
 	createSourceTopic(t, source, "credits", 1, nil)
-	call(t, source, "PATCH /v1/topics/t", `{"configs":{"cleanup.policy":"compact","max.compaction.lag.ms":"1","min.cleanable.dirty.ratio":"0"}}`,
-		"Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	createSourceTopic(t, source, "control", 1, nil)
+	for _, topic := range []string{"t", "control"} {
+		call(t, source, "PATCH /v1/topics/"+topic, `{"configs":{"cleanup.policy":"compact","max.compaction.lag.ms":"1","min.cleanable.dirty.ratio":"0"}}`,
+			"Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	}
 	transfer(t, source, "replaced")
 	transfer(t, source, "whole")
 	awaitCopied(t, source, n, "t")
@@ -183,12 +186,11 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	openKafkaTransaction(t, source, "credits", "open")
 	transfer(t, source, "half")
 	for _, value := range []string{"first", "second"} { // In the time of two passes at the source, the standby would have made one.
-		produce(t, source, "t?key=other", "replaced")
-		produce(t, source, "t?key=other", value)
-		awaitCopied(t, source, n, "t")
+		produce(t, source, "control?key=k", "replaced")
+		produce(t, source, "control?key=k", value)
 		wait.Until(t, "the compaction at the source", func() bool {
 			err := errors.Join(n.Node().Maintain(t.Context()), source.Node().Maintain(t.Context()))
-			return err == nil && slices.Equal(values(t, source, "t", 0, ""), []string{"half", value})
+			return err == nil && slices.Equal(values(t, source, "control", 0, ""), []string{value})
 		})
 	}
 	promoteStandby(t, n, true)
