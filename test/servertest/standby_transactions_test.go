@@ -32,6 +32,7 @@ func copyHalfOfTransactions(t *testing.T, source, n *Node) {
 	createSourceTopic(t, source, "credits", 1, nil)
 	produce(t, source, "in", "input")
 	commitOffset(t, source, "g", "in", 0)
+	awaitStandby(t, n, "metadata") // The copy of the groups covers only the topics that the standby has.
 	transfer(t, source, "whole")
 	awaitStandby(t, n)
 	openKafkaTransaction(t, source, "credits", "open") // It holds back the later records of that topic.
