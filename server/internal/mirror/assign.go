@@ -225,6 +225,7 @@ func (s *Service) keepSourceEnds() {
 		ctx, cancel := context.WithTimeout(s.ctx, choreTimeout)
 		_ = s.catalog.SaveSourceEnds(ctx, s.unsavedSourceEnds()) // the next round repeats it
 		cancel()
+		s.settleLogs()
 	}
 }
 

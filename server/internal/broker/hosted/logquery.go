@@ -136,6 +136,15 @@ func TrimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 	return meta.Trim{Offset: start, Epoch: lastEpoch}
 }
 
+// Settle lets this node compact and tier a standby's records below limits, which are by partition.
+func (h *Replicas) Settle(e *TopicEntry, limits []int64) {
+	for _, p := range e.Partitions {
+		if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
+			log.Settle(limits[p.Number])
+		}
+	}
+}
+
 // CompactableEnd is that of this node's log, or 0 if there is none.
 func (h *Replicas) CompactableEnd(id plog.ID) int64 {
 	if log, ok := h.store.Log(id); ok {

@@ -152,6 +152,9 @@ const (
 	// SourceBrokers are the addresses that a mirror's source has advertised. An older node would restore them from an
 	// edited backup.
 	SourceBrokers Feature = 9
+	// StandbyCuts are the entries and records that tell a standby which transactions are whole. An older controller would
+	// copy state without updating them, and put the entries into backups.
+	StandbyCuts Feature = 9
 	// SuccessStatus is the parameter success_status of a signed URL. It is not stored, but an older node rejects it.
 	SuccessStatus Feature = 9
 )
