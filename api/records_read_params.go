@@ -106,7 +106,8 @@ func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*
 		}
 	}
 	var err error
-	if p.AsOf, err = s.parseAsOf(r); err != nil {
+	p.AsOf, err = s.parseAsOf(r)
+	if err != nil {
 		return nil, err
 	}
 	if p.format == response.CSV {

@@ -10,10 +10,10 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/repair"
 	"github.com/chroniklog/chronik/server/internal/broker/restore"
 	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
-	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/spec/loss"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -245,7 +245,7 @@ func (b *Broker) RecoverDamage(ctx context.Context, topic string, dryRun bool) [
 }
 
 // KeyHash is the hash of the keys in Losses.
-func KeyHash(key []byte) uint32 { return domain.KeyHash(key) }
+func KeyHash(key []byte) uint32 { return loss.KeyHash(key) }
 
 // Corrupt replaces a log whose synced data is unreadable with a copy of another replica.
 func (b *Broker) Corrupt(id plog.ID, _ error) { b.replicas.Corrupt(id) }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/internal/spec/loss"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -45,7 +45,7 @@ func (l *logTaking) passDamage(ctx context.Context, cause error) ([]byte, error)
 	case !l.t.o.AllowGaps:
 		return nil, fmt.Errorf("%w, or back up all other records with --allow-gaps", cause)
 	}
-	l.lost = append(l.lost, domain.Loss{Partition: l.log.Partition, From: l.next, To: found.LastOffset + 1})
+	l.lost = append(l.lost, loss.Loss{Partition: l.log.Partition, From: l.next, To: found.LastOffset + 1})
 	return record.AppendLost(nil, l.next, found.LastOffset+1, l.lastEpoch), nil
 }
 
@@ -54,7 +54,7 @@ func (l *logTaking) passDamage(ctx context.Context, cause error) ([]byte, error)
 func (t *taking) keepLosses(topic *topicTaking) {
 	entry := client.EntryBackup{Space: spaces.Losses, Key: strings.ReplaceAll(topic.ID, "-", "")}
 	i := slices.IndexFunc(t.m.Cluster.Entries, func(e client.EntryBackup) bool { return e.Space == entry.Space && e.Key == entry.Key })
-	var losses domain.Losses
+	var losses loss.Losses
 	if i >= 0 {
 		_ = json.Unmarshal(t.m.Cluster.Entries[i].Value, &losses) // the cluster logs an unreadable entry
 	}

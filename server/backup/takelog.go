@@ -11,8 +11,8 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/spec/loss"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -45,8 +45,8 @@ type logTaking struct {
 	begun bool   // log.Start is known
 	gap   int64  // no offset from here on is missing
 
-	lastEpoch int32         // of the last batch
-	lost      domain.Losses // see passDamage
+	lastEpoch int32       // of the last batch
+	lost      loss.Losses // see passDamage
 
 	// readEpoch is the leader epoch before the first record was read. A later leader may have removed a tombstone
 	// or marker whose records that one still returned, because replicas compact at different times.

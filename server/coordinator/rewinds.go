@@ -8,7 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 )
 
-// A commit is stored with the latest rewind of its topic (Commit.AsOf), and never rewritten. Whoever reads the commit
+// A commit is stored with the latest rewind of its topic (Commit.AsOf), and never rewritten. Each reader of the commit
 // applies the later rewinds, so no group can miss one, however long it is stopped and wherever it is coordinated.
 // Takeovers do not apply, because a standby limits the offsets of its groups before it becomes writable.
 

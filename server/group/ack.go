@@ -176,7 +176,8 @@ func decodeAck(b []byte) (a Ack, ok bool) {
 	if b[0] == ackRewound {
 		r := binread.New(b[1:])
 		a.AsOf = int64(r.UvarintMax(1<<63 - 1))
-		if b = r.Rest(); r.Failed() || a.AsOf == 0 || len(b) == 0 {
+		b = r.Rest()
+		if r.Failed() || a.AsOf == 0 || len(b) == 0 {
 			return a, false
 		}
 	}

@@ -141,7 +141,8 @@ func TestDamageOnASingleNode(t *testing.T) {
 	if kept, _ := filepath.Glob(n.o.cfg.DataDir + "/logs/quarantine/*.damaged"); len(kept) != 1 {
 		t.Errorf("the damaged bytes are in %v", kept)
 	}
-	if m, err = backup.Take(t.Context(), checked(t, n), t.TempDir(), backupOptions()); err != nil || strings.Join(m.Skipped, "\n") != gap {
+	m, err = backup.Take(t.Context(), checked(t, n), t.TempDir(), backupOptions())
+	if err != nil || strings.Join(m.Skipped, "\n") != gap {
 		t.Errorf("a later backup: %+v, %v", m, err)
 	}
 

@@ -35,7 +35,8 @@ func (p rewindPage) want(t *testing.T, want string) rewindPage {
 	for _, m := range p.Missed {
 		got += fmt.Sprintf("%d:%d>%d ", m.Partition, m.RewoundFrom, m.Offset)
 	}
-	if got = strings.TrimSpace(got + p.values()); got != want {
+	got = strings.TrimSpace(got + p.values())
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	return p

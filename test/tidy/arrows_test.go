@@ -47,6 +47,7 @@ var arrows = []arrow{
 		"server/internal/objects/storeurl", "server/internal/objects/storestatus", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 		"server/internal/objects/logobject", "server/internal/objects/remotelog", "server/internal/objects/restorepoint", "server/internal/base/wireerr", "server/group",
 		"server/internal/spec/mirrorspec", "server/internal/metadata/spaces", "server/internal/objects/logstore", "storage/vfs",
+		"server/internal/spec/loss",
 	}},
 	{"server/config", []string{
 		"server/internal/egress/allowlist", "server/internal/base/duration", "server/internal/objects/storeurl", "server/internal/base/suggest",

@@ -14,7 +14,7 @@ var pure = []string{
 	"server/internal/objects/pack",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
-	"server/internal/base/textinput", "server/internal/mirror/convert", "server/internal/mirror/txncut",
+	"server/internal/base/textinput", "server/internal/mirror/convert", "server/internal/mirror/txncut", "server/internal/spec/loss",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
 	"server/internal/base/wireerr", "server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/spec/timetable", "server/internal/metadata/spaces",
 }

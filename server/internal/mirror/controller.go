@@ -102,7 +102,8 @@ func (s *Service) startRunner(ctx context.Context, m *mirrors.Mirror, term uint6
 	var wg sync.WaitGroup
 	r.stop = func() { cancel(); wg.Wait() }
 	wg.Go(func() {
-		if r.client, r.unusable = source.Connect(&m.Settings, knownSource(m), s.dialer.Dial); r.unusable == nil {
+		r.client, r.unusable = source.Connect(&m.Settings, knownSource(m), s.dialer.Dial)
+		if r.unusable == nil {
 			defer r.client.Close()
 			wg.Go(func() { r.keepBrokers(ctx) })
 		}

@@ -14,8 +14,8 @@ type shortfall struct {
 	required   bool   // a checkpoint is never stored without it
 }
 
-// patience is how long state waits for a partition whose copy stands still, and for a partition whose copy advances.
-type patience struct{ stalled, slow time.Duration }
+// waitLimits say how long state waits for a partition whose copy stands still, and for a partition whose copy advances.
+type waitLimits struct{ stalled, slow time.Duration }
 
 // laggard is a partition that has not reached goal, which was its source's end at the time since.
 type laggard struct {
@@ -26,8 +26,8 @@ type laggard struct {
 // laggards outlive a checkpoint, so that the next ones do not wait again for the same records.
 type laggards map[source.Partition]laggard
 
-// judge splits the shortfalls into those that a checkpoint waits for and those that it leaves out. It is pure.
-func (known laggards) judge(now time.Time, shortfalls []shortfall, limit patience) (next laggards, awaited, leftOut []shortfall) {
+// split divides the shortfalls into those that a checkpoint waits for and those that it leaves out. It is pure.
+func (known laggards) split(now time.Time, shortfalls []shortfall, limit waitLimits) (next laggards, awaited, leftOut []shortfall) {
 	next = laggards{}
 	for _, s := range shortfalls {
 		l, found := known[s.Partition]

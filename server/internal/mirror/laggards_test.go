@@ -25,13 +25,13 @@ func TestLaggards(t *testing.T) {
 	} {
 		var known laggards
 		for _, l := range looks {
-			next, awaited, leftOut := known.judge(time.Unix(int64(l.second), 0), []shortfall{l.shortfall}, patience{15 * time.Second, time.Minute})
+			next, awaited, leftOut := known.split(time.Unix(int64(l.second), 0), []shortfall{l.shortfall}, waitLimits{15 * time.Second, time.Minute})
 			if len(awaited)+len(leftOut) != 1 || (len(leftOut) == 1) != l.leftOut {
 				t.Errorf("%s, at second %d: %v are awaited, and %v left out", name, l.second, awaited, leftOut)
 			}
 			known = next
 		}
-		if next, _, _ := known.judge(time.Unix(1000, 0), nil, patience{}); len(next) > 0 {
+		if next, _, _ := known.split(time.Unix(1000, 0), nil, waitLimits{}); len(next) > 0 {
 			t.Errorf("%s: a partition that has caught up is remembered", name)
 		}
 	}

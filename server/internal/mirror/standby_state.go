@@ -189,12 +189,12 @@ func (s *standby) checkRecords(ctx context.Context, c *checkpoint) (leftOut []st
 		return nil, err
 	}
 	stalled := max(15*s.roundInterval(), 5*time.Second) // It outlasts an election.
-	limit := patience{stalled: stalled, slow: 4 * stalled}
+	limit := waitLimits{stalled: stalled, slow: 4 * stalled}
 	if !s.hasCut() { // The first copy may take any time.
 		limit.slow = math.MaxInt64
 	}
 	var awaited, skipped []shortfall
-	s.laggards, awaited, skipped = s.laggards.judge(time.Now(), s.shortfalls(ctx, m, c), limit)
+	s.laggards, awaited, skipped = s.laggards.split(time.Now(), s.shortfalls(ctx, m, c), limit)
 	var behind behindError
 	for _, p := range awaited {
 		if p.fault != "" {
@@ -261,7 +261,8 @@ func (s *standby) shortfalls(ctx context.Context, m *mirrors.Mirror, c *checkpoi
 func (s *standby) awaitCheckpoint(ctx context.Context) error {
 	for since := time.Now(); !s.o.Mutation.StateAhead; {
 		m, err := s.mirror()
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		err = cmp.Or(err, ctx.Err())
+		if err != nil {
 			return err
 		}
 		switch o := s.ended.Load(); {

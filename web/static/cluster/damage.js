@@ -8,15 +8,17 @@ import {Runbook} from './runbook.js';
 const maxRows = 20;
 
 // DamageNotice names the damaged offsets of the topics that the user may see.
-export function DamageNotice(/** @type {{cluster: API.Cluster}} */ {cluster: {damaged_ranges: total = 0, damage = []}}) {
+export function DamageNotice(/** @type {{cluster: API.Cluster}} */ {cluster}) {
+  const {damaged_ranges: total = 0, damage = []} = cluster;
   if (total === 0) return null;
   const shown = damage.slice(0, maxRows);
   return html`
     <section class="notice bad" aria-label="Damaged records" data-damage>
-      <div><strong>${count(total)} ${total === 1 ? 'range of records is' : 'ranges of records are'} damaged</strong></div>
+      <div><strong>Records are damaged in ${count(total)} ${total === 1 ? 'range' : 'ranges'}</strong></div>
       <div>No intact copy has been found, so readers stop there. To see what would be lost,
         run <code>chronik cluster recover --dry-run</code>. <${Runbook} alert="ChronikDamagedRecords" /></div>
-      ${shown.length > 0 && html`<${Table} label="Damaged ranges" lines head=${['Topic', '#Partition', 'Offsets', 'Node']}>
+      ${shown.length > 0 && html`<${Table} label="Damaged ranges" lines
+        head=${['Topic', '#Partition', 'Offsets', 'Node']}>
         ${shown.map((d) => html`
           <tr key=${[d.topic, d.partition, d.node, d.first_offset].join('/')}>
             <th scope="row"><a data-row href=${href(['topics', d.topic, 'partitions'])}>${d.topic}</a></th>

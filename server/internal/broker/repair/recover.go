@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/spec/loss"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -201,7 +202,7 @@ func (j *job) keysIn(d plog.Damage) (keys []uint32) {
 		return nil
 	}
 	for rec := (record.Record{}); reader.Next(&rec); {
-		keys = append(keys, domain.KeyHash(rec.Key))
+		keys = append(keys, loss.KeyHash(rec.Key))
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)

@@ -26,7 +26,7 @@ const (
 	Spread         = "spread"          // the request and the moves of a spread
 	Waiting        = "waiting"         // by node, a JSON list of the partitions that it leads while it waits for other replicas' logs
 	Damage         = "damage"          // by node, its damaged ranges and its progress in scrubbing; see package repair
-	Losses         = "losses"          // by topic id, the damaged ranges that were set aside, as JSON; see domain.Losses
+	Losses         = "losses"          // by topic id, the damaged ranges that were set aside, as JSON; see package loss
 	Barrier        = "barrier"         // no entries; deleting one is a metadata write that changes nothing
 	Restore        = "restore"         // the entry RestoreKey
 	Fence          = "fence"           // what a standby's planned promotion stores at its source; see package readonly

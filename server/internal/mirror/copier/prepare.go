@@ -239,7 +239,8 @@ func (x *preparation) finish(broker int32) []*part {
 		err := failure
 		if to := x.holeTo[p]; err == nil && to > 0 {
 			var holes [][]byte
-			if holes, err = fillGap(p.next, to, tokens[p], time.Now().UnixMilli()); err == nil {
+			holes, err = fillGap(p.next, to, tokens[p], time.Now().UnixMilli())
+			if err == nil {
 				_, err = p.append(holes)
 				p.next = to
 			}

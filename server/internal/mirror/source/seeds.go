@@ -91,14 +91,16 @@ func (c *Client) chooseSeed(ctx context.Context) error {
 	for i, seed := range c.SeedBrokers() {
 		wg.Go(func() {
 			retry.Sleep(probing, time.Duration(i)*probeDelay)
-			if errs[i] = probing.Err(); errs[i] != nil {
+			errs[i] = probing.Err()
+			if errs[i] != nil {
 				return
 			}
 			m, err := c.describe(probing, seed, []string{})
 			if err == nil && i >= len(c.seeds.listed) {
 				err = m.CheckCluster(known.ClusterID)
 			}
-			if errs[i] = err; err == nil {
+			errs[i] = err
+			if err == nil {
 				found()
 			}
 		})

@@ -126,7 +126,8 @@ func (m *flipModel) awaitEnds() {
 		broker := m.cluster.node(1).Broker
 		o, err := broker.Offsets(m.ctx, flipped, 0)
 		p, _ := broker.PartitionState(flipped, 0)
-		if m.end = o.LogEnd; err == nil && (o.LastStable < o.LogEnd || len(p.ISR) < 3) {
+		m.end = o.LogEnd
+		if err == nil && (o.LastStable < o.LogEnd || len(p.ISR) < 3) {
 			err = fmt.Errorf("%+v, in sync %v", o, p.ISR)
 		}
 		return err
@@ -159,7 +160,8 @@ func (m *flipModel) flip() (everywhere []int64) {
 				m.violate("flip a bit: %v", err)
 			}
 			for o := b.BaseOffset; o < b.NextOffset() && at >= firstCovered && !b.Control(); o++ {
-				if copies[o]++; copies[o] == 3 {
+				copies[o]++
+				if copies[o] == 3 {
 					everywhere = append(everywhere, o)
 				}
 			}
@@ -219,7 +221,8 @@ func (m *flipModel) recover(everywhere []int64) {
 		for _, d := range result.Damage {
 			for _, lost := range slices.Concat(d.Lost, d.Aborted) {
 				for o := lost.First; o <= lost.Last; o++ {
-					if m.lost[o] = true; !slices.Contains(everywhere, o) {
+					m.lost[o] = true
+					if !slices.Contains(everywhere, o) {
 						m.violate("needless loss after flipped bits: offset %d has an intact copy", o)
 					}
 				}

@@ -1,11 +1,11 @@
-package domain
+// Package loss has the ranges of damaged records that an operator has given up.
+package loss
 
 import (
 	"cmp"
 	"hash/crc32"
 	"slices"
 	"sort"
-	"time"
 )
 
 // Loss is a range of offsets, From to To-1, whose records an operator has given up because they were damaged.
@@ -75,23 +75,4 @@ func (all Losses) With(p int32, logStart int64, added ...Loss) Losses {
 		result, keys = append(result, l), keys+len(l.Keys)
 	}
 	return result
-}
-
-// Damage is a range of offsets, From to To-1, that a node cannot read from its replica.
-type Damage struct {
-	Node      NodeID
-	Topic     string
-	Partition int32
-	From, To  int64
-	// MayHaveMarkers is set if the outcome of transactions may depend on the range.
-	MayHaveMarkers bool
-}
-
-// Integrity is what the nodes have reported about their disks.
-type Integrity struct {
-	Damage []Damage
-	// Unlisted counts the ranges beyond the limit of a node's report.
-	Unlisted int
-	// Verified has the time since which a node has written or verified all of its data.
-	Verified map[NodeID]time.Time
 }
