@@ -227,7 +227,7 @@ func TestReplicasRepairEachOther(t *testing.T) {
 	wantEqual(t, "pages", pagesOf(t, c.Nodes[0], "t", ""), "first second third fourth")
 	wait.Until(t, "every replica is intact", func() bool {
 		for _, n := range c.Nodes {
-			if !strings.Contains(string(call(t, n, "GET /metrics", "").body), "\nchronik_store_corrupt_total 1") || len(n.Broker.Integrity().Damage) > 0 {
+			if strings.Contains(string(call(t, n, "GET /metrics", "").body), "\nchronik_store_corrupt_total 0") || len(n.Broker.Integrity().Damage) > 0 {
 				return false
 			}
 		}

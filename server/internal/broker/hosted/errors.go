@@ -35,7 +35,7 @@ func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
 // errDamaged is the advice for damage that remains after an attempt to repair it.
 var errDamaged = errors.New("no intact copy was found; run `chronik cluster recover --dry-run`")
 
-// explainDamage makes a request wait, as for an election, while the first attempt to repair local damage runs.
+// explainDamage makes a request wait, as for an election, while a copy of damaged records may still be found.
 func explainDamage(e *TopicEntry, p *PartitionEntry, err error) error {
 	switch {
 	case !errors.Is(err, plog.ErrCorrupt), errors.Is(err, storestatus.ErrDamaged), errors.Is(err, errDamaged):

@@ -85,7 +85,10 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 			res, err := j.call(limited, node, request{Log: j.id, Action: readCopy, From: want.From})
 			cancel()
 			earlierRelease := errors.Is(err, forward.ErrMalformed)
-			j.healthy[node], j.unreachable[node] = earlierRelease || err == nil && !res.Copy.Damaged, err != nil
+			j.healthy[node] = earlierRelease || err == nil && !res.Copy.Damaged
+			if err != nil {
+				j.unreachable[node] = true
+			}
 			j.pending = j.pending || res.Copy.Pending
 			if !yield(res.Copy) {
 				return
@@ -192,10 +195,9 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 		if !ok {
 			return response{Copy: Copy{Damaged: true}}
 		}
-		_, p, err := s.replicas.Cache().PartitionByID(req.Log)
-		repairing := err == nil && p.Repairing.Load()
+		examining := s.examining(req.Log)
 		res.Copy = copyOf(log, req.From)
-		res.Copy.Pending = res.Copy.Batches == nil && (repairing || err == nil && p.Repairing.Load()) // the read itself may find damage
+		res.Copy.Pending = res.Copy.Batches == nil && (examining || s.examining(req.Log)) // the read itself may find damage
 		return res
 	case onlyRepair, planLoss, acceptLoss:
 		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the copy of a segment may outlast its request

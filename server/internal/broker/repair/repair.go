@@ -25,6 +25,9 @@ import (
 // The pause before the next attempt to repair a log doubles within these limits.
 const minPause, maxPause = time.Second, 30 * time.Second
 
+// sourceWait is how long requests for damaged offsets wait for a source that does not respond, such as a restarting node.
+const sourceWait = 30 * time.Second
+
 // Service repairs the logs of one node. Only Notice and UseBackup work before Start.
 type Service struct {
 	o         *domain.Options
@@ -51,7 +54,8 @@ type Service struct {
 type retries struct {
 	due     time.Time
 	pause   time.Duration
-	notices int // of new damage
+	notices int       // of new damage
+	since   time.Time // the last notice
 }
 
 // New returns a Service whose work stops when ctx is canceled.
@@ -73,7 +77,7 @@ func (s *Service) Notice(id plog.ID) {
 		s.damaged[id] = new(retries)
 	}
 	r := s.damaged[id]
-	r.due, r.pause, r.notices = time.Time{}, 0, r.notices+1
+	r.due, r.pause, r.notices, r.since = time.Time{}, 0, r.notices+1, time.Now()
 	s.setRepairing(id, true)
 	wake.Signal(s.wake)
 }
@@ -82,6 +86,13 @@ func (s *Service) setRepairing(id plog.ID, repairing bool) {
 	if _, p, err := s.replicas.Cache().PartitionByID(id); err == nil {
 		p.Repairing.Store(repairing)
 	}
+}
+
+// examining reports whether the first attempt to repair a log's newest damage has yet to end.
+func (s *Service) examining(id plog.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.damaged[id] != nil && s.damaged[id].pause == 0
 }
 
 // Start resumes the repairs of an earlier process. It must follow the start of the replicas, and precede Run.
@@ -146,11 +157,14 @@ func (s *Service) attempt(ctx context.Context, id plog.ID, action action) (Plan,
 
 	var plan Plan
 	var err error
+	damaged, awaitsSource := false, false
 	e, p, unknown := s.replicas.Cache().PartitionByID(id)
 	log, stored := s.store.Log(id)
 	if unknown == nil && stored {
 		j := &job{Service: s, id: id, topic: e, part: p, log: log, unreachable: map[domain.NodeID]bool{}, healthy: map[domain.NodeID]bool{}}
 		plan, err = j.run(ctx, action)
+		list, suspect := log.Damage()
+		damaged, awaitsSource = len(list) > 0 || suspect, j.pending || j.backupErr != nil || len(j.unreachable) > 0
 	}
 
 	s.mu.Lock()
@@ -159,12 +173,14 @@ func (s *Service) attempt(ctx context.Context, id plog.ID, action action) (Plan,
 	if r == nil || r.notices != before {
 		return plan, err
 	}
-	s.setRepairing(id, false)
 	r.pause = min(max(2*r.pause, minPause), maxPause)
+	waits := damaged && awaitsSource && time.Since(r.since) < sourceWait
+	if waits {
+		r.pause = minPause
+	}
 	r.due = time.Now().Add(r.pause)
-	if unknown != nil || !stored {
-		delete(s.damaged, id)
-	} else if list, suspect := log.Damage(); len(list) == 0 && !suspect {
+	s.setRepairing(id, waits)
+	if !damaged {
 		delete(s.damaged, id)
 	}
 	return plan, err
