@@ -382,6 +382,7 @@ func (c *cut) newTail(l *logTaking) *tail {
 	tl := &tail{
 		logTaking: &logTaking{
 			t: l.t, topic: l.topic, log: log, next: log.End, temp: log.name("tail"), quiet: true, producers: producers{},
+			transactional: true,
 		},
 		cut: log.End, commits: map[int64]record.TxnNumber{}, parts: map[decision]*part{}, open: map[int64]*part{},
 	}

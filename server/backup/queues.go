@@ -42,12 +42,19 @@ func (t *taking) keepQueueState(ctx context.Context) error {
 	topic := source.TopicBackup
 	topic.Replication, topic.Born = 0, topic.Partitions
 	logs := make([]Log, topic.Partitions)
+	losses, _ := t.lossesOf(source)
 	err := t.each(ctx, source.logs, func(_ context.Context, l *logTaking) error {
 		states := staterecord.Table{}
 		if err := l.scan(func(batch []byte, _ *record.Header) error { return replayStates(states, batch) }); err != nil {
 			return err
 		}
 		p := l.log.Partition
+		for key, state := range states {
+			if (len(losses) > 0 || len(l.lost) > 0) && !state.Intact() { // its queue must repeat jobs rather than skip them
+				t.skipState(key, errors.New("a part of it was lost to damage"))
+				delete(states, key)
+			}
+		}
 		logs[p] = Log{TopicID: topic.ID, Partition: p}
 		to := &logTaking{t: t, log: &logs[p], quiet: true}
 		return to.finish(to.writeStates(states, ends))

@@ -40,7 +40,7 @@ func (l *logTaking) passDamage(ctx context.Context, cause error) ([]byte, error)
 	switch {
 	case found.Node == 0:
 		return nil, cause
-	case found.MayHaveMarkers:
+	case found.MayHaveMarkers && l.transactional:
 		return nil, fmt.Errorf("%w; the range may have had transaction markers, so a backup needs that recovery first", cause)
 	case !l.t.o.AllowGaps:
 		return nil, fmt.Errorf("%w, or back up all other records with --allow-gaps", cause)
@@ -49,15 +49,24 @@ func (l *logTaking) passDamage(ctx context.Context, cause error) ([]byte, error)
 	return record.AppendLost(nil, l.next, found.LastOffset+1, l.lastEpoch), nil
 }
 
-// keepLosses names a topic's lost records in the manifest. It adds those that the backup has passed to the topic's
-// entry, so that readers of a restored cluster get them in "missed".
-func (t *taking) keepLosses(topic *topicTaking) {
-	entry := client.EntryBackup{Space: spaces.Losses, Key: strings.ReplaceAll(topic.ID, "-", "")}
-	i := slices.IndexFunc(t.m.Cluster.Entries, func(e client.EntryBackup) bool { return e.Space == entry.Space && e.Key == entry.Key })
-	var losses domain.Losses
+func lossesEntry(topic *topicTaking) client.EntryBackup {
+	return client.EntryBackup{Space: spaces.Losses, Key: strings.ReplaceAll(topic.ID, "-", "")}
+}
+
+// lossesOf returns the ranges of a topic that the cluster has set aside, and the index of their entry, or -1.
+func (t *taking) lossesOf(topic *topicTaking) (losses domain.Losses, i int) {
+	entry := lossesEntry(topic)
+	i = slices.IndexFunc(t.m.Cluster.Entries, func(e client.EntryBackup) bool { return e.Space == entry.Space && e.Key == entry.Key })
 	if i >= 0 {
 		_ = json.Unmarshal(t.m.Cluster.Entries[i].Value, &losses) // the cluster logs an unreadable entry
 	}
+	return losses, i
+}
+
+// keepLosses names a topic's lost records in the manifest. It adds those that the backup has passed to the topic's
+// entry, so that readers of a restored cluster get them in "missed".
+func (t *taking) keepLosses(topic *topicTaking) {
+	losses, i := t.lossesOf(topic)
 	passed := false
 	for _, l := range topic.logs {
 		if len(l.lost) > 0 {
@@ -71,6 +80,7 @@ func (t *taking) keepLosses(topic *topicTaking) {
 	if !passed || topic.internal {
 		return
 	}
+	entry := lossesEntry(topic)
 	entry.Value, _ = json.Marshal(losses) // never fails for this type
 	if i >= 0 {
 		t.m.Cluster.Entries[i] = entry

@@ -47,6 +47,8 @@ type logTaking struct {
 
 	lastEpoch int32         // of the last batch
 	lost      domain.Losses // see passDamage
+	// transactional is set if a transaction may have begun below next, so that a later marker may decide it.
+	transactional bool
 
 	// readEpoch is the leader epoch before the first record was read. A later leader may have removed a tombstone
 	// or marker whose records that one still returned, because replicas compact at different times.
@@ -393,6 +395,7 @@ func (l *logTaking) write(batches []byte, end int64) error {
 			l.holes = true
 		}
 		l.next, l.lastEpoch = h.NextOffset(), h.LeaderEpoch
+		l.transactional = l.transactional || h.Transactional()
 		if l.observe != nil {
 			if err := l.observe(batch, &h); err != nil {
 				return err

@@ -121,6 +121,9 @@ func (c ClusterRecoverCmd) writeDamage(streams Streams, r client.Recovery) error
 		if len(d.Aborted) > 0 {
 			loss += "; transactions without a marker in offsets " + describeRanges(d.Aborted)
 		}
+		if len(d.Lost) > 0 {
+			loss += describeInternalLoss(d.Topic)
+		}
 		rows = append(rows, []any{d.Topic, d.Partition, list(d.UnreachableNodes), loss})
 	}
 	if len(rows) > 0 {
@@ -139,6 +142,19 @@ func (c ClusterRecoverCmd) writeDamage(streams Streams, r client.Recovery) error
 		fmt.Fprintf(streams.Err, "%d damaged partition(s) recovered\n", r.Damaged-r.StillDamaged)
 	}
 	return nil
+}
+
+// describeInternalLoss says what applications notice if a topic of the cluster itself loses records.
+func describeInternalLoss(topic string) string {
+	switch topic {
+	case "__consumer_offsets":
+		return "; a group may repeat records, or lose its offsets and skip to the end: check its offsets before its consumers start"
+	case "__share_group_state":
+		return "; a queue may deliver all of its jobs again"
+	case "__transaction_state":
+		return "; a transaction may be repeated or stay open: see `chronik transaction hanging`"
+	}
+	return ""
 }
 
 func describeRanges(ranges []client.OffsetRange) string {

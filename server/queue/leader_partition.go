@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -155,8 +156,11 @@ func (p *ledPartition) loadState() error {
 		}
 		start.LogEnd = min(start.LogEnd, end)
 	}
-	state, err := delivery.Load(p.config(q), start, pages)
-	if err != nil {
+	var state *delivery.State
+	if p.mayLackWrites() && !delivery.Intact(pages) {
+		p.l.o.Logger.Error("a part of a queue's state was lost to damage, so its jobs are delivered again", "partition", p.String())
+		state = delivery.Restart(p.config(q), start, pages)
+	} else if state, err = delivery.Load(p.config(q), start, pages); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -166,6 +170,12 @@ func (p *ledPartition) loadState() error {
 	p.adoptFilter()
 	p.watchMatches()
 	return nil
+}
+
+// mayLackWrites reports whether damaged records of any queue's state were set aside.
+func (p *ledPartition) mayLackWrites() bool {
+	topic, err := p.l.o.Cluster.Topic(staterecord.Topic)
+	return err == nil && len(p.l.o.Cluster.TopicLimits(topic).Losses) > 0
 }
 
 func (p *ledPartition) config(q *Queue) delivery.Config {

@@ -52,6 +52,7 @@ func (r *Replica) deriveFrom(ctx context.Context, d *derived, start int64) error
 	}
 	now := r.latest()
 	var reader record.Reader
+	var unknown error // of skipped damage that may have had any batches
 	for at := min(max(start, d.saved), end); ; {
 		err = r.log.Scan(ctx, at, func(batch []byte, h record.Header) error {
 			at = h.NextOffset()
@@ -59,28 +60,34 @@ func (r *Replica) deriveFrom(ctx context.Context, d *derived, start int64) error
 			defer r.spillDerived(d)
 			return d.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
 		})
+		open := len(d.st.OpenTransactions(1)) > 0
+		if err == nil && open {
+			err = unknown // the transaction may have begun there
+		}
 		if err == nil {
 			d.st.Replayed(end)
 			return nil
 		}
-		next := r.afterDamage(at, err)
-		if next == at {
+		damage, ok := r.skippable(at, err)
+		if !ok || open && damage.MayHaveMarkers() {
 			return fmt.Errorf("replay from %d: %w", max(start, d.saved), err)
+		} else if damage.MayHaveMarkers() {
+			unknown = err
 		}
-		at = next
+		at = damage.To
 	}
 }
 
-// afterDamage returns the offset at which a replay continues after a read at an offset has failed, or else that offset.
-func (r *Replica) afterDamage(at int64, err error) int64 {
+// skippable returns the damage that a replay may leave out after a read at an offset has failed.
+func (r *Replica) skippable(at int64, err error) (plog.Damage, bool) {
 	if errors.Is(err, plog.ErrCorrupt) && r.opts.Skippable != nil {
 		for _, d := range r.opts.Skippable() {
 			if d.From <= at && at < d.To {
-				return d.To
+				return d, true
 			}
 		}
 	}
-	return at
+	return plog.Damage{}, false
 }
 
 func (r *Replica) loadSnapshot(d *derived, end int64) error {

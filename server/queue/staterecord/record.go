@@ -121,6 +121,15 @@ func (s *State) SetPage(number int64, data []byte) {
 // Numbers returns the numbers of the pages in order.
 func (s *State) Numbers() []int64 { return slices.Sorted(maps.Keys(s.Pages)) }
 
+// Intact reports whether the pages prove that none of their writes was lost.
+func (s *State) Intact() bool {
+	var pages []delivery.Page
+	for _, number := range s.Numbers() {
+		pages = append(pages, delivery.Page{Number: number, Data: s.Pages[number]})
+	}
+	return delivery.Intact(pages)
+}
+
 // Truncate forgets the records from an offset on, so that new records with those offsets are
 // delivered. It fails if a page cannot be decoded.
 func (s *State) Truncate(end int64) error {

@@ -83,13 +83,19 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	return r, nil
 }
 
-// skippable returns the damage that a replica need not replay. It has no copy, and no transaction depends on it.
+// skippable returns the damage that a replica need not replay. It has no copy, and is not known to be part of a transaction.
+// Without a header, it may hide an open transaction. That does harm only if a copy appears later, as when a replica returns.
 func skippable(p *PartitionEntry, log *plog.Log) []plog.Damage {
 	if p.Repairing.Load() {
 		return nil
 	}
 	list, _ := log.Damage()
-	return slices.DeleteFunc(list, func(d plog.Damage) bool { return d.MayHaveMarkers() || d.Header.Transactional() })
+	return slices.DeleteFunc(list, func(d plog.Damage) bool {
+		if d.Header == nil {
+			return len(p.State().Replicas) > 1
+		}
+		return d.Header.Control() || d.Header.Transactional()
+	})
 }
 
 func afterFunc(d time.Duration, fn func()) (stop func()) {

@@ -108,3 +108,26 @@ func (s *State) loadAdditions(pages []Page, logEnd int64) error {
 	}
 	return nil
 }
+
+// Intact reports whether the ordered pages of a state are exactly those of one moment, as the checksum in their
+// additions proves. Otherwise a write may have been lost, and with it the only page that lists an unfinished record.
+func Intact(pages []Page) bool {
+	s, err := decode(Config{Outcomes: true}, Session{LogEnd: maxOffset}, pages)
+	return err == nil && (len(pages) == 0 || s.outcomes.kept)
+}
+
+// Restart returns a state that delivers every record from Session.Origin on, and whose writes delete the given pages.
+func Restart(cfg Config, session Session, pages []Page) *State {
+	s, _ := Load(cfg, session, nil) // only pages can be invalid
+	locks, pages := splitLocks(pages)
+	for _, page := range locks {
+		s.locksChanged(additionsOf(page.Number) - lockPages)
+	}
+	for _, page := range pages {
+		if number := max(page.Number, additionsOf(page.Number)); number != headerPage {
+			s.notesChanged(number)
+		}
+	}
+	s.NoteFailure("a part of the queue's state was lost to damage, so all jobs are delivered again")
+	return s
+}
