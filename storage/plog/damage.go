@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/segment"
@@ -80,6 +81,7 @@ func (l *Log) readError(view *segment.Segment, offset int64, err error) error {
 	if d, ok := damageAt(view, offset); ok && errors.Is(err, segment.ErrCorrupt) {
 		return l.damageError(view, d)
 	}
+	l.noteUnreadable(view, err)
 	return l.suspect(view, err)
 }
 
@@ -97,10 +99,22 @@ func (l *Log) reportCorrupt(seg *segment.Segment, err error) error {
 
 // suspect marks a segment for a survey if err is segment.ErrCorrupt, and reports that once.
 func (l *Log) suspect(view *segment.Segment, err error) error {
-	if !errors.Is(err, segment.ErrCorrupt) {
-		return err
+	if errors.Is(err, segment.ErrCorrupt) {
+		err = corrupt(l.id, view.Name, "%v", err)
+		l.markSuspect(view, err)
 	}
-	err = corrupt(l.id, view.Name, "%v", err)
+	return err
+}
+
+// noteUnreadable marks a segment for a survey if the disk could not read it. The error may be temporary, so it
+// proves no damage. If the survey fails too, another replica can replace the log.
+func (l *Log) noteUnreadable(view *segment.Segment, err error) {
+	if errors.Is(err, syscall.EIO) {
+		l.markSuspect(view, err)
+	}
+}
+
+func (l *Log) markSuspect(view *segment.Segment, err error) {
 	l.mu.Lock()
 	seg := l.liveSegment(view)
 	reported := seg != nil && seg.Suspect
@@ -111,7 +125,6 @@ func (l *Log) suspect(view *segment.Segment, err error) error {
 	if !reported {
 		l.s.reportCorruption(l.id, err)
 	}
-	return err
 }
 
 // reportCorruption logs and counts a corruption error, and passes it to Options.OnCorrupt.

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/segment"
+	"github.com/chroniklog/chronik/storage/vfs"
 )
 
 // damageKit is a log with one segment, and its batches before any damage.
@@ -235,6 +237,28 @@ func TestScrubbingPrecedesRetention(t *testing.T) {
 		k.ck.pass(time.Minute)
 		if age := k.s.ScrubAge(); scrubbed == 0 || age != time.Minute {
 			t.Errorf("retention %v: %d bytes were verified, and the last pass is %v old", retention, scrubbed, age)
+		}
+	}
+}
+
+func TestUnreadableSegmentIsReported(t *testing.T) {
+	for name, read := range map[string]func(*kit) error{
+		"read":  func(k *kit) error { _, err := k.l.Read(0, 2, 1<<20); return err },
+		"scrub": func(k *kit) error { return k.s.Scrub(t.Context()) },
+	} {
+		reports := 0
+		k := newKit(t, Config{}, func(o *Options) { o.OnCorrupt = func(ID, error) { reports++ } })
+		k.add(rec(1, "", "a"), rec(2, "", "b"))
+		k.checkpoint()
+		faults := k.faulty(Config{})
+		faults.Add(vfs.Rule{Op: vfs.OpRead, Glob: "*.seg", Err: syscall.EIO})
+		if err := read(k); !errors.Is(err, syscall.EIO) || reports != 1 || k.l.Survey(t.Context()) == nil {
+			t.Errorf("%s: %v, with %d reports", name, err, reports)
+		}
+		faults.Clear()
+		err := k.l.Survey(t.Context())
+		if list, suspect := k.l.Damage(); err != nil || suspect || len(list) > 0 {
+			t.Errorf("%s: a temporary error has left %+v, %t, %v", name, list, suspect, err)
 		}
 	}
 }

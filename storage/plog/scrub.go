@@ -106,6 +106,7 @@ func (l *Log) scrub(ctx context.Context, now, due int64) error {
 			seg.Scrubbed = now
 		}
 		l.mu.Unlock()
+		l.noteUnreadable(view, err)
 		if damaged {
 			err = l.damageError(view, view.Damaged...)
 			l.s.reportCorruption(l.id, err)
