@@ -203,20 +203,14 @@ func TestTransactionWhoseMarkerIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantEqual(t, "before the recovery", call(t, n, "GET /v1/topics/orders/records", "").code(t), "corrupt_log")
+	wantEqual(t, "a write", call(t, n, "POST /v1/topics/orders/records", "x").code(t), "corrupt_log")
 	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[{2 2}] [{1 1}]")
 	wantEqual(t, "pages", pagesOf(t, n, "orders", ""), "before [1-2] after")
 }
 
 func TestReplicasRepairEachOther(t *testing.T) {
 	parallel(t)
-	c := StartCluster(t, 3)
-	if _, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{1, 2, 3}}}); err != nil {
-		t.Fatal(err)
-	}
-	for _, value := range []string{"first", "second", "third", "fourth"} {
-		produce(t, c.Nodes[0], "t", value)
-	}
-	c.Stop(c.Nodes...)
+	c := stoppedReplicas(t)
 	for i, values := range [][]string{{"first", "second"}, {"second", "third"}, {"third", "first"}} {
 		changeSegments(t, c.Nodes[i], flipFirstBit, values...)
 	}
@@ -247,4 +241,109 @@ func TestRepairFromTheContinuousBackup(t *testing.T) {
 	createPoint(t, n)
 	restartDamaged(t, n, "second")
 	wantEqual(t, "pages", pagesOf(t, n, "orders", ""), "first second third")
+}
+
+func TestLostQueueStateRepeatsJobs(t *testing.T) {
+	parallel(t)
+	n := Start(t)
+	const total = 520 // the last jobs are in another page of the state than the first job
+	call(t, n, "POST /v1/topics/jobs/batches", `{"records":[`+strings.Repeat(`{"value":"a"},`, total-1)+`{"value":"a"}]}`, jsonType)
+	call(t, n, "PUT /v1/queues/workers", `{"topics":["jobs"],"from":"earliest","backoff_ms":[3600000]}`, jsonType).want(t, http.StatusCreated)
+	receive := func(n *Node, limit int) (receipts []string) {
+		var jobs struct{ Records []struct{ Receipt string } }
+		call(t, n, "POST /v1/queues/workers/receive", fmt.Sprintf(`{"wait_ms":5000,"limit":%d}`, limit), jsonType).want(t, http.StatusOK).decode(t, &jobs)
+		for _, job := range jobs.Records {
+			receipts = append(receipts, `"`+job.Receipt+`"`)
+		}
+		return receipts
+	}
+	ack := func(receipts []string, more string) {
+		call(t, n, "POST /v1/queues/workers/ack", `{"accept":[`+strings.Join(receipts, ",")+`]`+more+`}`, jsonType).want(t, http.StatusOK)
+	}
+	first := receive(n, total-1)
+	ack(first[1:], `,"release":[{"receipt":`+first[0]+`,"reason":"unfinished"}]`)
+	ack(receive(n, 1), "")
+	restartDamaged(t, n, "unfinished")
+
+	o, dir, restored := backupOptions(), t.TempDir(), Start(t)
+	o.AllowGaps = true
+	if _, err := backup.Take(t.Context(), checked(t, n), dir, o); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := backup.Restore(t.Context(), checked(t, restored), dir, backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, "jobs after a restore", fmt.Sprint(len(receive(restored, total))), fmt.Sprint(total))
+
+	recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true})
+	again := receive(n, total)
+	wantEqual(t, "jobs after the recovery", fmt.Sprint(len(again)), fmt.Sprint(total))
+	if status := string(call(t, n, "GET /v1/queues/workers", "").body); !strings.Contains(status, "lost to damage") {
+		t.Errorf("the queue does not say why it repeats jobs: %s", status)
+	}
+	ack(again[:total-1], "")
+	n.Restart()
+	call(t, n, "POST /v1/topics/jobs/records", "new").want(t, http.StatusCreated)
+	if left := receive(n, total); len(left) == 0 || len(left) > 2 { // the last job may still be locked
+		t.Errorf("%d jobs after a restart", len(left))
+	}
+}
+
+// clearBatchHeader destroys the header of the batch that follows a value.
+func clearBatchHeader(from []byte) { clear(from[:40]) }
+
+func TestDamageWithoutAHeader(t *testing.T) {
+	parallel(t)
+	n := Start(t)
+	for _, value := range []string{"first", "second", "third", "fourth"} {
+		produce(t, n, "orders", value)
+	}
+	(&Cluster{t: t}).Stop(n)
+	changeSegments(t, n, clearBatchHeader, "second")
+	if err := n.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "orders", "fifth")
+	wantEqual(t, "after the damage", read(t, n, "orders", 0, "offset=3").values(), "fourth fifth")
+	o := backupOptions()
+	o.AllowGaps = true
+	m, err := backup.Take(t.Context(), checked(t, n), t.TempDir(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, "the backup's gaps", strings.Join(m.Skipped, "\n"), "orders/0: the records at offsets 1 to 2, which were lost to damage")
+}
+
+// stoppedReplicas returns three stopped nodes that have four records of the topic t.
+func stoppedReplicas(t *testing.T) *Cluster {
+	t.Helper()
+	c := StartCluster(t, 3)
+	if _, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{1, 2, 3}}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range []string{"first", "second", "third", "fourth"} {
+		produce(t, c.Nodes[0], "t", value)
+	}
+	c.Stop(c.Nodes...)
+	return c
+}
+
+func TestDamagedLeaderIsNotOffline(t *testing.T) {
+	parallel(t)
+	c := stoppedReplicas(t)
+	for _, n := range c.Nodes {
+		changeSegments(t, n, clearBatchHeader, "second")
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the leader gives the repair up", func() bool {
+		return strings.Contains(string(call(t, c.Nodes[0], "GET /v1/topics/t/records", "").body), "corrupt_log")
+	})
+	for _, n := range c.Nodes {
+		r, err := checked(t, n).Recover(t.Context(), client.RecoveryOptions{DryRun: true})
+		if err != nil || r.Offline > 0 {
+			t.Errorf("%+v, %v", r, err)
+		}
+	}
 }

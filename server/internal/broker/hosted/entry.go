@@ -179,7 +179,7 @@ type PartitionEntry struct {
 
 	corrupt atomic.Bool // the log is unusable; roleLoop replaces it
 
-	// Repairing is set from the discovery of damage until the end of the first attempt to repair it.
+	// Repairing is set from the discovery of damage until the end of the first attempts to repair it.
 	Repairing atomic.Bool
 
 	removing atomic.Bool // the log is being deleted and must not be opened

@@ -25,5 +25,6 @@ func (h *Replicas) Serving(ctx context.Context, e *TopicEntry, p *PartitionEntry
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	_, err := h.nodes.Peers.Leader(s.Leader).Offsets(ctx, id)
-	return err == nil || errors.Is(err, partition.ErrOffsetNotAvailable) // it leads, but may lack in-sync replicas
+	// After these errors it leads, but lacks in-sync replicas or has damage, which no election would change.
+	return err == nil || errors.Is(err, partition.ErrOffsetNotAvailable) || errors.Is(err, plog.ErrCorrupt)
 }

@@ -85,7 +85,10 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 			res, err := j.call(limited, node, request{Log: j.id, Action: readCopy, From: want.From})
 			cancel()
 			earlierRelease := errors.Is(err, forward.ErrMalformed)
-			j.healthy[node], j.unreachable[node] = earlierRelease || err == nil && !res.Copy.Damaged, err != nil
+			j.healthy[node] = earlierRelease || err == nil && !res.Copy.Damaged
+			if err != nil {
+				j.unreachable[node] = true
+			}
 			j.pending = j.pending || res.Copy.Pending
 			if !yield(res.Copy) {
 				return

@@ -117,7 +117,6 @@ func (j *job) giveUp(ctx context.Context, list []incomplete, action action) (pla
 			}
 		}
 	}
-	maps.DeleteFunc(j.unreachable, func(_ domain.NodeID, unreachable bool) bool { return !unreachable })
 	plan.Unreachable = slices.Sorted(maps.Keys(j.unreachable))
 	if j.backupErr != nil {
 		plan.BackupError = j.backupErr.Error()

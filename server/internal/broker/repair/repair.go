@@ -25,6 +25,10 @@ import (
 // The pause before the next attempt to repair a log doubles within these limits.
 const minPause, maxPause = time.Second, 30 * time.Second
 
+// While a replica is unreachable, requests wait until the pause has grown to patientPause. After a restart of the
+// cluster, the only intact copy may be on the node that starts last.
+const patientPause = 4 * time.Second
+
 // Service repairs the logs of one node. Only Notice and UseBackup work before Start.
 type Service struct {
 	o         *domain.Options
@@ -146,10 +150,11 @@ func (s *Service) attempt(ctx context.Context, id plog.ID, action action) (Plan,
 
 	var plan Plan
 	var err error
+	unreachable := map[domain.NodeID]bool{}
 	e, p, unknown := s.replicas.Cache().PartitionByID(id)
 	log, stored := s.store.Log(id)
 	if unknown == nil && stored {
-		j := &job{Service: s, id: id, topic: e, part: p, log: log, unreachable: map[domain.NodeID]bool{}, healthy: map[domain.NodeID]bool{}}
+		j := &job{Service: s, id: id, topic: e, part: p, log: log, unreachable: unreachable, healthy: map[domain.NodeID]bool{}}
 		plan, err = j.run(ctx, action)
 	}
 
@@ -159,7 +164,6 @@ func (s *Service) attempt(ctx context.Context, id plog.ID, action action) (Plan,
 	if r == nil || r.notices != before {
 		return plan, err
 	}
-	s.setRepairing(id, false)
 	r.pause = min(max(2*r.pause, minPause), maxPause)
 	r.due = time.Now().Add(r.pause)
 	if unknown != nil || !stored {
@@ -167,6 +171,7 @@ func (s *Service) attempt(ctx context.Context, id plog.ID, action action) (Plan,
 	} else if list, suspect := log.Damage(); len(list) == 0 && !suspect {
 		delete(s.damaged, id)
 	}
+	s.setRepairing(id, s.damaged[id] != nil && len(unreachable) > 0 && r.pause < patientPause)
 	return plan, err
 }
 
