@@ -61,6 +61,7 @@ declare namespace API {
   interface RecordPage { records: Record[]; next_offset: number; high_watermark: number; log_start_offset: number }
   interface TopicPage { records: Record[]; cursor: string; more?: boolean }
   // Where a read resumes: at a cursor for all partitions, or at an offset for one.
+  interface Rewind { partition: number; offset: number; rewound_from: number }
   interface Position { cursor?: string; next_offset?: number }
   interface Search {
     scanned_records: number; left_records: number; failed: number; first_failure?: string; type_mismatch?: string;

@@ -48,7 +48,8 @@ export class FetchEventSource extends EventTarget {
     if (line === '') {
       if (event.id !== undefined) this.#lastEventId = event.id;
       if (event.data !== undefined && !this.#stop.signal.aborted) {
-        this.dispatchEvent(new MessageEvent(event.event ?? 'message', {data: event.data}));
+        const init = {data: event.data, lastEventId: this.#lastEventId};
+        this.dispatchEvent(new MessageEvent(event.event ?? 'message', init));
       }
       return {};
     }

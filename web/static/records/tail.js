@@ -35,9 +35,9 @@ const stateLabels = {
 // is expanded.
 export function Tail(/** @type {UI.RecordsView} */ {topic, partition, query, to}) {
   const {name} = topic, many = partition === 'all', filter = filterParams(searchOf(query));
-  // A partition resumes by offset, which would skip records of a re-created topic. The first ID makes that an error.
+  // The first ID makes a re-created topic an error.
   const topicId = useRef(topic.id).current;
-  const {latest, state, problem, stream} = useTailStream(name, partition, {...filter, topic_id: topicId});
+  const {latest, state, problem, rewind, stream} = useTailStream(name, partition, {...filter, topic_id: topicId});
   const open = new Set(query.open?.split('.'));
   const linked = useLinkedRecords(name, partition, open);
   const last = useRef(/** @type {API.Record[]} */ ([])); // the records of the previous render
@@ -74,6 +74,8 @@ export function Tail(/** @type {UI.RecordsView} */ {topic, partition, query, to}
     </div>
     ${topic.partitions > maxTailPartitions && html`<p class="muted small" data-one>Showing only partition ${
       partition}. With more than ${maxTailPartitions} partitions, the live tail follows one at a time.</p>`}
+    ${rewind && html`<p class="notice" role="status" data-rewound>Partition ${rewind.partition} was rewound. Offsets ${
+      rewind.offset} to ${rewind.rewound_from - 1} were lost, and new records get them.</p>`}
     ${!searchErrorOf(problem) && html`<${Notice} problem=${problem} />`}
     <div ...${hoverHandlers}>${records.length === 0
       ? html`<p class="empty">${stopped ? 'No records received.' : 'Waiting for the next record.'}</p>`
@@ -120,6 +122,7 @@ function useTailStream(/** @type {string} */ topic, /** @type {string} */ partit
   const [state, setState] =
     useState(/** @type {{name: UI.TailState, problem?: UI.Problem}} */ ({name: 'connecting', problem: undefined}));
   const [rendered, setRendered] = useState({records: /** @type {API.Record[]} */ ([]), seen: 0});
+  const [rewind, setRewind] = useState(/** @type {API.Rewind | undefined} */ (undefined));
   const stream = /** @type {UI.Ref<TailStream>} */ (useRef());
   useEffect(() => {
     let /** @type {API.Record[]} */ records = [], seen = 0, fresh = 0, shown = 0, renderMs = 0,
@@ -143,13 +146,19 @@ function useTailStream(/** @type {string} */ topic, /** @type {string} */ partit
         records = [...more.slice(-maxRecords).reverse(), ...records].slice(0, maxRecords);
         schedule();
       },
+      onRewind: (to) => {
+        records = records.filter((r) => r.partition !== to.partition || r.offset < to.offset);
+        setRewind(to);
+        schedule();
+      },
       onState: (name, problem) => setState({name, problem}),
     });
     stream.current.open();
     return () => {
       clearTimeout(timer);
       stream.current.stop();
+      setRewind(undefined);
     };
   }, [topic, partition, JSON.stringify(filter)]);
-  return {latest: rendered, state: state.name, problem: state.problem, stream};
+  return {latest: rendered, state: state.name, problem: state.problem, rewind, stream};
 }

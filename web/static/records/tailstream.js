@@ -16,9 +16,10 @@ import {sessionToken} from '../api/session.js';
  * @property {string} partition
  * @property {UI.Params} filter
  * @property {(records: API.Record[]) => void} onRecords
+ * @property {(rewind: API.Rewind) => void} onRewind
  * @property {(state: UI.TailState, problem?: UI.Problem) => void} onState
  *
- * @typedef {Event & {data?: string}} SourceEvent A lost connection has no data.
+ * @typedef {Event & {data?: string, lastEventId?: string}} SourceEvent A lost connection has no data.
  */
 
 const retryMs = 1000;
@@ -32,14 +33,13 @@ export class TailStream {
   /** @type {number | undefined} */ #watchdog; // the timer for maxSilenceMs
   /** @type {UI.Params | undefined} */ #position; // the query that resumes after the last event
 
-  constructor(/** @type {Options} */ {topic, partition, filter, onRecords, onState}) {
+  constructor(/** @type {Options} */ {topic, partition, filter, onRecords, onRewind, onState}) {
     const all = partition === 'all';
     this.path = all ? '/v1/topics/{topic}/records' : '/v1/topics/{topic}/partitions/{partition}/records';
-    this.positionAfter = (/** @type {API.Position} */ data) =>
-      (all ? {cursor: data.cursor} : {offset: data.next_offset});
     this.vars = {topic, partition};
     this.filter = filter;
     this.onRecords = onRecords;
+    this.onRewind = onRewind;
     this.onState = onState;
   }
 
@@ -66,7 +66,7 @@ export class TailStream {
     try {
       const query = {...this.#position ?? {from: 'latest'}, ...this.filter, limit: 1};
       const page = await get(this.path, {vars: this.vars, query});
-      if (attempt === this.#attempt) this.#position ??= this.positionAfter(page);
+      if (attempt === this.#attempt) this.#position ??= {cursor: page.cursor};
       return true;
     } catch (caught) {
       const problem = /** @type {UI.Problem} */ (caught);
@@ -89,7 +89,8 @@ export class TailStream {
     const receive = (/** @type {SourceEvent} */ event) => {
       resetWatchdog();
       const data = parseRecords(/** @type {string} */ (event.data));
-      this.#position = this.positionAfter(data);
+      if (event.lastEventId) this.#position = {cursor: event.lastEventId}; // an offset would not notice a rewind
+      for (const gap of data.missed ?? []) if (gap.rewound_from) this.onRewind(gap);
       return data;
     };
     source.addEventListener('open', () => {
