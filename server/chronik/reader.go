@@ -59,9 +59,6 @@ func (r *reader) partition(ctx context.Context, p part) error {
 		p.end = min(p.end, end)
 	}
 	request := client.FetchRequest{Topic: p.topic, TopicID: p.topicID, Partition: p.number, Offset: offset, MaxBytes: fetchBytes}
-	if r.cmd.Follow {
-		request.Wait = fetchWait
-	}
 	var batches record.Reader
 	emptyAt := int64(-1)
 	for r.cmd.Follow || request.Offset < p.end {
@@ -74,6 +71,9 @@ func (r *reader) partition(ctx context.Context, p part) error {
 			return err
 		}
 		request.AsOf = got.AsOf
+		if r.cmd.Follow { // only now, because a fetch without AsOf would miss a rewind during its wait
+			request.Wait = fetchWait
+		}
 		if got.Rewind != nil {
 			request.Offset, p.end = got.Rewind.Offset, min(p.end, got.HighWatermark)
 			r.sink.progress.clear()

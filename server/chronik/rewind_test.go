@@ -34,6 +34,9 @@ func TestConsumeContinuesAfterARewind(t *testing.T) {
 			n := restored
 			if r.In.Method == http.MethodGet && strings.HasSuffix(r.In.URL.Path, "/records") && reads.Add(1) == 1 {
 				n = old
+				if q := r.In.URL.Query(); flags == "" && q.Has("wait") {
+					t.Errorf("the first fetch would miss a rewind during its wait: %v", q)
+				}
 				if r.Out.URL.Query().Has("follow") { // so that the stream ends after the lost record
 					r.Out.URL.RawQuery = strings.Replace(r.Out.URL.RawQuery, "limit=4", "limit=2", 1)
 				}
