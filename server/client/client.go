@@ -43,6 +43,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 )
 
@@ -195,12 +196,16 @@ func (c *Client) request(
 // do sends a request; an answer of 400 or more is a *Problem and its body is
 // consumed.
 func (c *Client) do(req *http.Request) (*http.Response, error) {
+	if id, _ := req.Context().Value(asOfKey{}).(int64); id != 0 {
+		req.Header.Set(asOf, strconv.FormatInt(id, 10))
+	}
 	resp, err := c.send(origin(req), req)
 	if err != nil {
 		if resp, err = c.elsewhere(req, err); err != nil {
 			return nil, err
 		}
 	}
+	c.nodes.noteAsOf(req, resp)
 	if report, ok := req.Context().Value(missedKey{}).(func(lines []string)); ok {
 		report(resp.Header["Log-Missed"])
 	}

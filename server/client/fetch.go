@@ -115,9 +115,6 @@ func offsetAfter(batches []byte, from int64) (int64, error) {
 // nextOffset is the header, or trailer, that says where to go on.
 const nextOffset = "Log-Next-Offset"
 
-// asOf is the header that says which rewinds an offset reflects.
-const asOf = "Log-As-Of"
-
 func partitionPath(topic string, partition int32, what string) string {
 	return Path("topics", topic, "partitions", strconv.Itoa(int(partition)), what)
 }

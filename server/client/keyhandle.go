@@ -87,7 +87,7 @@ func (k *KeyHandle) WriteIf(ctx context.Context, lastOffset int64, m Message) (P
 	if err != nil {
 		return Placed{}, err
 	}
-	return k.topic.write(ctx, keyed[0], o)
+	return k.topic.write(k.topic.app.client.withAsOf(ctx), keyed[0], o)
 }
 
 // WriteBatchIf is WriteIf for messages that are stored together or not at all, so they must fit into the topic's
@@ -98,7 +98,7 @@ func (k *KeyHandle) WriteBatchIf(ctx context.Context, lastOffset int64, b Batch)
 		return Placed{}, err
 	}
 	b.Messages = keyed
-	results, err := k.topic.writeBatch(ctx, b, o)
+	results, err := k.topic.writeBatch(k.topic.app.client.withAsOf(ctx), b, o)
 	if err != nil {
 		return Placed{}, err
 	}
@@ -206,7 +206,7 @@ func (k *KeyHandle) PutIf(ctx context.Context, offset int64, m Message) (Placed,
 	if offset == NoOffset {
 		return k.put(ctx, m, http.Header{"If-None-Match": {"*"}})
 	}
-	return k.put(ctx, m, http.Header{"If-Match": {fmt.Sprintf(`"%d"`, offset)}})
+	return k.put(k.topic.app.client.withAsOf(ctx), m, http.Header{"If-Match": {fmt.Sprintf(`"%d"`, offset)}})
 }
 
 func (k *KeyHandle) put(ctx context.Context, m Message, condition http.Header) (Placed, error) {
@@ -243,7 +243,7 @@ func (k *KeyHandle) Update(ctx context.Context, change func(old *Record) (any, e
 		if err != nil && !errors.Is(err, ErrNoValue) {
 			return Placed{}, err
 		}
-		offset := NoOffset
+		offset, sinceRead := NoOffset, k.topic.app.client.withAsOf(ctx)
 		if old != nil {
 			offset = old.Offset
 		}
@@ -256,7 +256,7 @@ func (k *KeyHandle) Update(ctx context.Context, change func(old *Record) (any, e
 			m.Value = value
 		}
 		// A node recognizes a retry before it checks the condition, so a conflict means that nothing was stored.
-		at, err := k.PutIf(ctx, offset, m)
+		at, err := k.PutIf(sinceRead, offset, m)
 		if !IsStatus(err, http.StatusPreconditionFailed) || time.Now().After(deadline) || !retry.Sleep(ctx, rand.N(pause)) {
 			return at, err
 		}

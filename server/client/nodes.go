@@ -36,6 +36,7 @@ type nodes struct {
 	now     *url.URL
 	cluster string            // its id; empty until a node has told it
 	watches map[string]*watch // by address
+	asOf    int64             // the latest rewind that a response has shown; 0 before the first response
 }
 
 // parseNodes reads addresses with commas between them.

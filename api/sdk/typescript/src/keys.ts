@@ -96,10 +96,11 @@ export class Keys {
         if (hasCode(error, "unknown_topic")) return null; // the put creates it
         throw error;
       });
+      const asOf = this.#transport.asOf(current?.offset);
       const value = await change(current);
       try {
-        if (value !== null) return await this.#put(key, value, { ...options, ifOffset: current?.offset, ifAbsent: !current });
-        if (current) await this.#delete(key, { ...options, ifOffset: current.offset });
+        if (value !== null) return await this.#put(key, value, { ...options, ifOffset: current?.offset, ifAbsent: !current }, asOf);
+        if (current) await this.#delete(key, { ...options, ifOffset: current.offset }, asOf);
         return null;
       } catch (error) {
         if (!(error instanceof ChronikError) || error.code !== "key_precondition") throw error;
@@ -120,17 +121,17 @@ export class Keys {
     }
   }
 
-  async #put(key: string | Binary, value: unknown, options: PutOptions): Promise<WriteResult> {
+  async #put(key: string | Binary, value: unknown, options: PutOptions, asOf = this.#transport.asOf(options.ifOffset)): Promise<WriteResult> {
     if (value === null) throw new TypeError("the value is null; use keys.delete to write a tombstone");
     const call = recordCall("PUT", this.#pathOf(key), value, options);
-    const headers = { ...call.headers, "if-match": etag(options.ifOffset), "if-none-match": options.ifAbsent ? "*" : undefined };
+    const headers = { ...call.headers, ...asOf, "if-match": etag(options.ifOffset), "if-none-match": options.ifAbsent ? "*" : undefined };
     return traceSend(this.#transport, this.#topic, options, async (traced) =>
       writeResult(this.#topic, await this.#transport.json<Wire["Produced"]>({ ...call, headers }, traced)));
   }
 
-  async #delete(key: string | Binary, options: DeleteKeyOptions): Promise<void> {
+  async #delete(key: string | Binary, options: DeleteKeyOptions, asOf = this.#transport.asOf(options.ifOffset)): Promise<void> {
     const { ifOffset, keySchema } = options;
-    const call = { method: "DELETE", path: this.#pathOf(key), query: { key_schema: keySchema }, headers: { "if-match": etag(ifOffset) } };
+    const call = { method: "DELETE", path: this.#pathOf(key), query: { key_schema: keySchema }, headers: { ...asOf, "if-match": etag(ifOffset) } };
     await traceSend(this.#transport, this.#topic, options, async (traced) => {
       try {
         await this.#transport.send({ ...call, idempotent: ifOffset !== undefined }, traced);

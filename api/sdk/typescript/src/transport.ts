@@ -130,6 +130,8 @@ export class Transport {
   /** By address. It is empty if there is no other address to move to. */
   readonly #watches = new Map<string, Watch>();
   #current: string;
+  /** The latest rewind that a response has shown. It is 0 before the first response, and 1 before the first rewind. */
+  #asOf = 0;
 
   constructor(servers: Parameters<typeof parseServers>[0] | undefined, options: ClientOptions) {
     // Credentials from the environment go only to the server from the environment.
@@ -178,6 +180,12 @@ export class Transport {
   /** Returns the current trace context of a call. */
   traceparent(source = this.#traceparent): string | undefined {
     return (typeof source === "function" ? source() : source) || undefined;
+  }
+
+  /** Returns the header with which a condition fails if its record is lost in a rewind that no response has shown yet. */
+  asOf(...offsets: (number | undefined)[]): Record<string, string> {
+    const needed = this.#asOf > 0 && !("log-as-of" in this.#headers) && offsets.some((offset) => offset !== undefined);
+    return needed ? { "log-as-of": String(this.#asOf) } : {};
   }
 
   /** Returns how long a graceful stop tries to report finished work. */
@@ -316,6 +324,7 @@ export class Transport {
         const init = { method: call.method, headers, body, signal: scope.signal, redirect: "manual" } as const;
         const response = await suppressed(call.background || traceparent ? this.openTelemetry : undefined, () => fetch(url, init));
         if (watch) watch.responded = true;
+        this.#asOf = Math.max(this.#asOf, Number(response.headers.get("log-as-of")) || Number(response.ok && call.path.startsWith("/v1/")));
         const [topicPath, key] = call.path.split("/keys/"), lost = response.headers.get("log-missed");
         if (key !== undefined && lost) {
           this.warnings.warn(`keys of ${topicPath} may have outdated values, because newer records were lost to damage: ${lost}`, `lost ${topicPath}`);

@@ -87,7 +87,8 @@ export async function writeRecord(transport: Transport, topic: string, value: un
   const headers = headerPairs(options.headers);
   const call = recordCall("POST", `${topicPath(topic)}/records`, value, { ...options, headers });
   if (value !== null && JSON.stringify([call.query, call.headers]).length <= maxMetadataBytes) {
-    return writeResult(topic, await transport.json<Wire["Produced"]>(call, options));
+    const asOf = transport.asOf(options.expectOffset, options.expectKeyOffset);
+    return writeResult(topic, await transport.json<Wire["Produced"]>({ ...call, headers: { ...call.headers, ...asOf } }, options));
   }
   // Only a batch can hold a tombstone, or a large key or headers.
   const type = call.headers?.["content-type"];
@@ -113,7 +114,10 @@ export async function writeLines(
     path: `${topicPath(topic)}/batches`,
     query: batchQuery(options),
     // Compressing the results would cost more time than sending them.
-    headers: { "accept-encoding": "identity", "content-type": "application/json", "idempotency-key": options.idempotencyKey ?? uuid() },
+    headers: {
+      "accept-encoding": "identity", "content-type": "application/json", "idempotency-key": options.idempotencyKey ?? uuid(),
+      ...transport.asOf(options.expectOffset, options.expectKeyOffset),
+    },
     body: utf8(`{"records":[${lines.join(",")}]}`),
   };
   let results: (WriteResult | ChronikError)[] | undefined;

@@ -294,3 +294,22 @@ test("a read reports a rewind", async () => {
   await values(new Client(node.url, { fetch, onError: (error) => errors.push(error.message) }).topic("t").read({ cursor: "a" }));
   assert.deepEqual(errors, ["log_rewound: t/0 was rewound: offsets 5 to 7 were lost after they were read, and new records get them"]);
 });
+
+test("conditions name the last known rewind", async () => {
+  const sent = [];
+  let rewind;
+  const through = async (url, init) => {
+    if (init.method !== "GET") sent.push(init.headers["log-as-of"]);
+    const response = await fetch(url, init);
+    return new Response(response.body, { status: response.status, headers: [...response.headers, ...(rewind ? [["log-as-of", rewind]] : [])] });
+  };
+  const topic = new Client(node.url, { fetch: through }).topic("rewound-key");
+  const first = await topic.keys.put("k", 0);
+  await topic.write(1, { key: "k", expectKeyOffset: first.offset });
+  const second = await topic.keys.update("k", () => {
+    rewind = "7";
+    return topic.keys.get("k").then(() => 2);
+  });
+  await topic.keys.put("k", 3, { ifOffset: second.offset });
+  assert.deepEqual(sent, [undefined, "1", "1", "7"]);
+});

@@ -51,6 +51,10 @@ class Request:
         return self.harmless or self.method in ("GET", "HEAD")
 
     @property
+    def expects_offset(self) -> bool:
+        return "If-Match" in dict(self.headers) or any(self.query.get(name) is not None for name in ("expect_offset", "expect_key_offset"))
+
+    @property
     def repeatable(self) -> bool:
         return self.is_read or (self.method in ("PUT", "DELETE") if self.idempotent is None else self.idempotent)
 

@@ -106,3 +106,18 @@ async def test_key_that_may_have_lost_a_newer_record(connect, proxy, caplog):
     keys = connect(proxy.url).topic("t").keys
     assert [await keys.get(key) for key in "ab"] == [None, None]
     assert caplog.text.count("keys of /v1/topics/t may have outdated values") == 1
+
+
+async def test_conditions_name_the_last_known_rewind(connect, proxy, topic):
+    remote = connect(proxy.url).topic(topic.name)
+    first = await remote.keys.put("k", 0)
+    await remote.write(1, "k", expect_key_offset=first.offset)
+
+    async def change(_):
+        remote._transport.connections.as_of = 7  # as after another call's response
+        return 2
+
+    second = await remote.keys.update("k", change)
+    await remote.keys.put("k", 3, if_offset=second.offset)
+    writes = [*proxy.requests("POST"), *proxy.requests("PUT")]
+    assert [exchange.headers.get("log-as-of") for exchange in writes] == ["1", None, "1", "7"]

@@ -148,10 +148,11 @@ class AsyncKeys:
                     raise
                 current = None
             offset = None if current is None else current.offset
+            keys = AsyncKeys(self._transport.as_of_now(), self._topic, self._path.removesuffix("/keys"))
             value = await runtime.resolve(fn(current))
             try:
                 if value is not None:
-                    return await self.put(
+                    return await keys.put(
                         key,
                         value,
                         if_offset=offset,
@@ -163,7 +164,7 @@ class AsyncKeys:
                         key_schema=key_schema,
                     )
                 if offset is not None:
-                    await self.delete(key, if_offset=offset, key_schema=key_schema)
+                    await keys.delete(key, if_offset=offset, key_schema=key_schema)
                 return None
             except PreconditionFailedError as error:
                 # The server recognizes a repeated put before it checks the condition. A delete has no idempotency key.

@@ -76,6 +76,15 @@ class AsyncTransport:
         """Return a transport with options of its own and the same connections."""
         return copy.copy(self)
 
+    def as_of_now(self) -> AsyncTransport:
+        """Return a copy whose conditions fail if their record is lost in a rewind that no response has shown yet."""
+        pinned = self.copy()
+        pinned._headers = {**dict(self._as_of_header()), **self._headers}
+        return pinned
+
+    def _as_of_header(self) -> list[tuple[str, str]]:
+        return [("log-as-of", str(self.connections.as_of))] if self.connections.as_of and "log-as-of" not in self._headers else []
+
     def listener(self, on_error: OnError | None) -> OnError | None:
         """Return a call's on_error, or else the client's."""
         if on_error is None:
@@ -111,6 +120,8 @@ class AsyncTransport:
     async def call(self, request: Request, retry: Retry | None = None) -> Any:
         """Return the response's document, after as many attempts as are safe and fit into retry_for."""
         retry = retry or Retry(self.retry_for)
+        if request.expects_offset and "log-as-of" not in dict(request.headers):  # all attempts have the same value
+            request.headers = [*request.headers, *self._as_of_header()]
         routes, probed = self.connections.routes, set[str]()
         while not request.repeatable and routes.current in routes.untried - probed:
             # A harmless request moves from a silent node. Otherwise a program that makes one change would fail in every run.
@@ -253,6 +264,9 @@ class AsyncTransport:
             self.failed(exchange, request, cause)
             raise
         timeouts["read"] = for_body
+        as_of = response.headers.get("log-as-of", "1" if response.is_success and request.path.startswith("/v1/") else "")
+        if as_of.isdecimal():
+            self.connections.as_of = max(self.connections.as_of, int(as_of))
         if not response.is_server_error:
             self.connections.routes.responded(server, request.path)
         return response

@@ -102,6 +102,8 @@ class Connections:
     """The connections to the nodes, and what must end before they do."""
 
     def __init__(self, settings: Connection, custom: httpx.BaseTransport | None) -> None:
+        self.as_of = 0
+        """The latest rewind that a response has shown. It is 0 before the first response, and 1 before the first rewind."""
         self.settings = settings
         self.routes = Routes(settings.servers)
         self.reaper = runtime.Reaper()

@@ -149,10 +149,11 @@ class Keys:
                     raise
                 current = None
             offset = None if current is None else current.offset
+            keys = Keys(self._transport.as_of_now(), self._topic, self._path.removesuffix("/keys"))
             value = runtime.resolve(fn(current))
             try:
                 if value is not None:
-                    return self.put(
+                    return keys.put(
                         key,
                         value,
                         if_offset=offset,
@@ -164,7 +165,7 @@ class Keys:
                         key_schema=key_schema,
                     )
                 if offset is not None:
-                    self.delete(key, if_offset=offset, key_schema=key_schema)
+                    keys.delete(key, if_offset=offset, key_schema=key_schema)
                 return None
             except PreconditionFailedError as error:
                 # The server recognizes a repeated put before it checks the condition. A delete has no idempotency key.
