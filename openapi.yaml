@@ -34,6 +34,10 @@ info:
     returns 400. The PUT of a topic or a user supports `If-None-Match: *`, and then returns 409 if that exists.
 
 
+    **Rewinds.** After a recovery or a restore, new records can get the offsets of lost ones. From then on, responses have
+    the header `Log-As-Of`. Send it back with an offset to read, to commit or to expect, and the request notices that.
+
+
     **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
     unsupported method returns 405 with an `Allow` header.
 
@@ -2173,6 +2177,7 @@ paths:
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
         '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
         '422': {$ref: '#/components/responses/Problem422'}
@@ -2307,6 +2312,7 @@ paths:
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
         '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
         '429': {$ref: '#/components/responses/Problem429'}
@@ -6079,7 +6085,7 @@ components:
       example: '{"partition":0,"offset":100,"log_start_offset":250}'
     Log-As-Of:
       description: >-
-        The time of the topic's latest rewind in Unix milliseconds. Absent if there was none, which equals `0`. Store it
+        The time of the cluster's latest rewind in Unix milliseconds. Absent if there was none, which equals `0`. Store it
         with an offset of the response, and send both in a later request.
       schema: {type: integer, format: int64}
     Log-Missed-Omitted:

@@ -62,6 +62,8 @@ type Deps struct {
 	Replaced func() bool
 	// Takeovers returns the promotions of standbys that the cluster has passed through. Optional.
 	Takeovers func() server.Takeovers
+	// LatestRewind returns the time of the latest takeover, rewind or restore of any topic, or 0. Optional.
+	LatestRewind func() int64
 	// AwaitMetadata waits until this node knows all metadata that was committed before the call. Optional.
 	AwaitMetadata func(context.Context) error
 	// CheckSuccessStatus returns what to do if a node could not serve a signed URL with success_status. Nil: all can.
@@ -139,6 +141,7 @@ type Server struct {
 	readOnly     func() bool
 	replaced     func() bool // optional
 	takeovers    func() server.Takeovers
+	latestRewind func() int64
 	checkStatus  func(context.Context) error // may be nil
 	broker       Broker
 	writer       write.Writer
@@ -201,12 +204,15 @@ func newServer(d Deps) *Server {
 	if d.ReadOnly == nil {
 		d.ReadOnly = func() bool { return false }
 	}
+	if d.LatestRewind == nil {
+		d.LatestRewind = func() int64 { return 0 }
+	}
 	if d.Takeovers == nil {
 		d.Takeovers = func() server.Takeovers { return server.Takeovers{} }
 	}
 	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
 	return &Server{
-		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers, checkStatus: d.CheckSuccessStatus,
+		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers, latestRewind: d.LatestRewind, checkStatus: d.CheckSuccessStatus,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},

@@ -1,51 +1,67 @@
 package api
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/partition"
 )
 
 // An offset alone does not say whether it was read before or after a rewind. In a request, the header logAsOf has the
 // time at which the client got its offsets. In a response, it has the time of the latest rewind, which serves as well.
 const logAsOf = "Log-As-Of"
 
-// parseAsOf returns the time in a request's header logAsOf, which is at least 1, or read.Unset.
-func (s *Server) parseAsOf(r *http.Request) (int64, error) {
-	lines := r.Header[logAsOf]
-	if lines == nil {
-		return read.Unset, nil
-	}
-	at, err := request.ParseMillis(logAsOf, lines[0], s.now)
-	return max(at, 1), err
+type asOfKey struct{}
+
+// withAsOf gives every response the header logAsOf, and passes that of the request to asOfIn.
+func (s *Server) withAsOf(next http.Handler) http.Handler {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		s.setAsOf(w.Header(), 0)
+		if lines := r.Header[logAsOf]; lines != nil {
+			at, err := request.ParseMillis(logAsOf, lines[0], s.now)
+			if err != nil {
+				return err
+			}
+			r = r.WithContext(context.WithValue(r.Context(), asOfKey{}, max(at, 1)))
+		}
+		next.ServeHTTP(w, r)
+		return nil
+	})
 }
 
-func setAsOf(h http.Header, id int64) {
-	if id != 0 {
+// asOfIn returns the time in a request's header logAsOf, which is at least 1, or 0 without that header.
+func asOfIn(ctx context.Context) int64 {
+	at, _ := ctx.Value(asOfKey{}).(int64)
+	return at
+}
+
+// setAsOf must precede the lookup of the response's offsets. known is an event that these offsets reflect, or 0.
+func (s *Server) setAsOf(h http.Header, known int64) {
+	if id := max(known, s.latestRewind()); id != 0 {
 		h[logAsOf] = []string{itoa(id)}
 	}
 }
 
-// readAsOf reads the header logAsOf of a write, and checks expect_offset. Package write checks the conditions on keys.
-func (p *writeRequest) readAsOf(s *Server, r *http.Request) (err error) {
-	p.AsOf, err = s.parseAsOf(r)
-	if err != nil || p.AsOf <= 0 || p.Cond.ExpectOffset == partition.NoOffset {
-		return err
+// checkAsOf rejects a request whose position next follows records that were lost after its header logAsOf.
+func (s *Server) checkAsOf(ctx context.Context, topic string, p int32, next int64) error {
+	asOf := asOfIn(ctx)
+	if asOf == 0 {
+		return nil
 	}
-	name, _ := request.PathTopic(r) // the handler has checked it
-	t, err := s.broker.Topic(name)
+	t, err := s.broker.Topic(topic)
 	if err != nil {
 		return nil // a new topic has no rewinds
 	}
-	if end := s.broker.TopicLimits(t).Takeovers.Resume(p.AsOf, p.Partition, p.Cond.ExpectOffset); end != p.Cond.ExpectOffset {
-		return problem.Errorf(problem.CodeOffsetConflict,
-			"expect_offset follows records that were lost when the partition was rewound to offset %d; read it again from there", end)
-	}
-	return nil
+	return write.CheckAsOf(s.broker.TopicLimits(t).Takeovers, asOf, p, next, problem.CodeOffsetConflict)
+}
+
+// mayBeReplaced reports whether the client may know another record at this offset.
+func (s *Server) mayBeReplaced(ctx context.Context, t server.Topic, p int32, offset int64) bool {
+	history := s.broker.TopicLimits(t).Takeovers
+	return max(history.Before(p, offset), history.Restored) > asOfIn(ctx)
 }
 
 // offsetsTag names the offsets of an ETag. last is the highest of them, whose record a rewind may have replaced.

@@ -169,7 +169,7 @@ func (s *Server) resetTo(ctx context.Context, topic string, p int32, body *gen.O
 	case gen.OffsetResetToEarliest:
 		return o.LogStart, nil
 	case gen.OffsetResetToOffset:
-		return min(max(*body.Offset, o.LogStart), o.HighWatermark), nil
+		return min(max(*body.Offset, o.LogStart), o.HighWatermark), s.checkAsOf(ctx, topic, p, *body.Offset)
 	case gen.OffsetResetToTimestamp:
 		offset, _, ok, err := s.reads.CommittedSince(ctx, topic, p, *body.Timestamp)
 		if err != nil || ok {

@@ -76,7 +76,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.reads.Confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
 		return err
 	}
-	setAsOf(w.Header(), s.broker.TopicLimits(t).Takeovers.Latest())
+	s.setAsOf(w.Header(), s.broker.TopicLimits(t).Takeovers.Latest())
 	for range keyReadTries {
 		at, err := s.reads.FindKey(r.Context(), t.Name, p, key)
 		if denied := middleware.Reauthorize(w, r); denied != nil {
@@ -100,6 +100,10 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		if one.found { // otherwise it was overwritten and compacted since the lookup
 			setReadHeaders(w.Header())
 			w.Header()["Cache-Control"] = []string{"private, no-cache"}
+			if r.Header[request.IfNoneMatch] != nil && s.mayBeReplaced(r.Context(), t, p, at.Offset) { // the ETag is only an offset
+				r = r.Clone(r.Context())
+				delete(r.Header, request.IfNoneMatch)
+			}
 			s.writeRecord(w, r, t.Name, p, &one.rec, params.form, keyTag(at.Offset))
 			return nil
 		}
@@ -205,10 +209,6 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	asOf, err := s.parseAsOf(r)
-	if err != nil {
-		return err
-	}
 	t, err := s.broker.Topic(name)
 	if err == nil && s.replayer.Knows(w, r) {
 		err = server.ErrUnknownTopic // as for the first attempt
@@ -246,7 +246,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	appended, err := s.writer.DeleteKey(r.Context(), &write.Single{
 		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, tombstone.Headers),
-		AsOf: asOf, History: &to.Limits.Takeovers, RecordAppend: partition.RecordAppend{
+		AsOf: asOfIn(r.Context()), History: &to.Limits.Takeovers, RecordAppend: partition.RecordAppend{
 			Key: key, Headers: tombstone.Headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
 			IdempotencyKey: to.IdempotencyKey, Owner: to.Owner,
 		},

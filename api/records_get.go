@@ -121,6 +121,9 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if one.minWatermark, err = s.reads.Confirm(r.Context(), one.linearizable, t.Name, number); err != nil {
 		return err
 	}
+	if err := s.checkAsOf(r.Context(), t.Name, number, offset+1); err != nil {
+		return err
+	}
 	offsets, err := s.fetchRecord(r.Context(), t, number, offset, &one)
 	if err = cmp.Or(middleware.Reauthorize(w, r), err); err != nil {
 		return err

@@ -141,7 +141,7 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	defer reader.Close()
 	setReadHeaders(w.Header())
-	setAsOf(w.Header(), reader.AsOf())
+	s.setAsOf(w.Header(), reader.AsOf())
 	// A decoded range changes with the registry and the caller's permissions.
 	if p.closedRange() && !p.Searches() && p.Decoder == nil && p.Order == read.RoundRobin && !reader.Rewound() {
 		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {

@@ -105,10 +105,8 @@ func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*
 			p.MaxRecords = int64(s.limits.MaxReadRecords)
 		}
 	}
+	p.AsOf = asOfIn(r.Context())
 	var err error
-	if p.AsOf, err = s.parseAsOf(r); err != nil {
-		return nil, err
-	}
 	if p.format == response.CSV {
 		if p.columns, err = server.ParseCSVColumns(p.columnList, scope == read.SeveralTopics, p.value == recordjson.Decoded); err != nil {
 			return nil, problem.InvalidParameter(columnsParam, "%v", err)

@@ -341,8 +341,12 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 	case p.Cond.Fence != nil:
 		return partitionRequired("fence", "fence is a condition on one partition")
 	}
-	if err := p.readAsOf(s, r); err != nil {
-		return err
+	p.AsOf = asOfIn(r.Context()) // package write checks the conditions on keys
+	if p.Cond.ExpectOffset != partition.NoOffset {
+		name, _ := request.PathTopic(r) // the handler has checked it
+		if err := s.checkAsOf(r.Context(), name, p.Partition, p.Cond.ExpectOffset); err != nil {
+			return err
+		}
 	}
 	return p.Encoding.Check()
 }

@@ -44,6 +44,9 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)
 	}
+	if !opsPath(pattern) {
+		h = s.withAsOf(h)
+	}
 	signed := spec
 	signed.Allow = s.authz.SignedGuard(rt.access)
 	h = &signedOr{signed: chain.Route(signed, signedurl.WithSuccessStatus(h)), plain: chain.Route(spec, h)}

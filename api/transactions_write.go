@@ -248,6 +248,9 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 			if err == nil && (o.Offset < 0 || o.Offset > server.MaxOffset) {
 				err = problem.InvalidField("offset", "expected an integer from 0 to %d, got %d", server.MaxOffset, o.Offset)
 			}
+			if err == nil {
+				err = s.checkAsOf(ctx, o.Topic, o.Partition, o.Offset)
+			}
 			if err != nil {
 				return nil, problem.InField(err, "commit.offsets["+strconv.Itoa(i)+"]")
 			}

@@ -1784,6 +1784,9 @@ type Problem408 = Problem
 // Problem409 An error, in the problem details format of RFC 9457.
 type Problem409 = Problem
 
+// Problem412 An error, in the problem details format of RFC 9457.
+type Problem412 = Problem
+
 // Problem413 An error, in the problem details format of RFC 9457.
 type Problem413 = Problem
 
@@ -4159,6 +4162,8 @@ type Problem404ApplicationProblemPlusJSONResponse Problem
 type Problem408ApplicationProblemPlusJSONResponse Problem
 
 type Problem409ApplicationProblemPlusJSONResponse Problem
+
+type Problem412ApplicationProblemPlusJSONResponse Problem
 
 type Problem413ApplicationProblemPlusJSONResponse Problem
 
@@ -8175,6 +8180,22 @@ func (response ResetGroup409ApplicationProblemPlusJSONResponse) VisitResetGroupR
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ResetGroup412ApplicationProblemPlusJSONResponse struct {
+	Problem412ApplicationProblemPlusJSONResponse
+}
+
+func (response ResetGroup412ApplicationProblemPlusJSONResponse) VisitResetGroupResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(412)
 	_, err := buf.WriteTo(w)
 	return err
 }

@@ -6,8 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -173,6 +177,87 @@ func TestCursorsNoticeARestore(t *testing.T) {
 	produce(t, second, "t?partition=1&key=other", "i")
 	getPage(t, second, "topics/t/records?where=partition==1&cursor="+wider).want(t, "0:4>2 1:1>0 i")
 	wantProblem(t, call(t, restoreForRewind(t, dir), "GET /v1/topics/t/records?cursor="+between, ""), http.StatusBadRequest, "a restore")
+}
+
+func TestBareOffsetsNoticeARestore(t *testing.T) {
+	parallel(t)
+	old := Start(t)
+	create(t, old, `{"name":"t","configs":{"cleanup.policy":"compact"}}`)
+	writeKeyed(t, old, "a")
+	dir, restoredTopic := takeForRewind(t, old), Start(t)
+	if _, err := backup.RestoreTopic(t.Context(), checked(t, restoredTopic), dir, backup.TopicOptions{Options: backupOptions(), Source: "t", Name: "t"}); err != nil {
+		t.Fatal(err)
+	}
+	const key, before, tag = "/v1/topics/t/keys/k", "Log-As-Of: 0", `Match: "1"` // offset 1 had a lost record
+	for _, n := range []*Node{restoreForRewind(t, dir), restoredTopic} {
+		now := "Log-As-Of: " + cmp.Or(call(t, n, "PUT "+key, "new").Header.Get("Log-As-Of"), "0")
+		call(t, n, "GET "+key, "", "If-None-"+tag).want(t, http.StatusOK)
+		call(t, n, "GET "+key, "", "If-None-"+tag, now).want(t, http.StatusNotModified)
+		for _, r := range [][3]string{
+			{"GET /v1/topics/t/partitions/0/records/1", "", jsonType},
+			{"PUT /v1/groups/g/offsets", `{"topic":"t","to":"offset","offset":2}`, jsonType},
+			{"POST /v1/transactions", `{"commit":{"group":"g","offsets":[{"topic":"t","partition":0,"offset":2}]}}`, jsonType},
+			{"PUT " + key, "v", "If-" + tag},
+		} {
+			wantProblem(t, call(t, n, r[0], r[1], r[2], before), http.StatusPreconditionFailed, "read again")
+			call(t, n, r[0], r[1], r[2], now).want(t, http.StatusOK)
+		}
+	}
+	wantProblem(t, call(t, restoredTopic, "GET /v1/topics/t/partitions/0/records?offset=2", "", before), http.StatusPreconditionFailed, "re-created")
+}
+
+func TestWideCursorFailsAfterARestore(t *testing.T) {
+	parallel(t)
+	old := Start(t)
+	create(t, old, `{"name":"t","partitions":257}`)
+	dir := takeForRewind(t, old)
+	writeKeyed(t, old, "lost", "lost")
+	cursor := getPage(t, old, "topics/t/records?limit=1").Cursor
+	wantProblem(t, call(t, restoreForRewind(t, dir), "GET /v1/topics/t/records?cursor="+cursor, ""), http.StatusBadRequest, "rewound")
+}
+
+func TestUpdateReadsAgainAfterARewind(t *testing.T) {
+	parallel(t)
+	old := Start(t)
+	call(t, old, "PUT /v1/topics/t/keys/k", "a")
+	restored := restoreForRewind(t, takeForRewind(t, old))
+	call(t, old, "PUT /v1/topics/t/keys/k", "lost")
+	call(t, restored, "PUT /v1/topics/t/keys/k", "new")
+	var current atomic.Pointer[Node]
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		target, _ := url.Parse(current.Load().URL)
+		r.SetURL(target)
+	}})
+	defer proxy.Close()
+	readOld := func() *client.KeyHandle {
+		current.Store(old)
+		c, err := client.New(proxy.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		key := client.NewApp(c, client.AppOptions{}).Topic("t").Key("k")
+		if _, err := key.Get(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return key
+	}
+	key := readOld()
+	current.Store(restored)
+	if _, err := key.WriteIf(t.Context(), 1, client.Message{Value: "v"}); !client.IsStatus(err, http.StatusPreconditionFailed) {
+		t.Errorf("a condition on a lost record returns %v", err)
+	}
+	key = readOld()
+	var seen []string
+	_, err := key.Update(t.Context(), func(r *client.Record) (any, error) {
+		seen = append(seen, string(r.Value))
+		current.Store(restored)
+		_, err := key.Get(t.Context()) // the client learns of the rewind
+		return "v", err
+	})
+	if err != nil || fmt.Sprint(seen) != "[lost new]" {
+		t.Errorf("the update has seen %v, and returns %v", seen, err)
+	}
 }
 
 func TestGroupsNoticeAnUncleanElection(t *testing.T) {

@@ -160,7 +160,7 @@ type Options struct {
 	Tail   int64 // number of offsets before the end
 	Latest bool
 
-	// AsOf is when Offset was read, in Unix milliseconds. Later rewinds apply to it as to a cursor.
+	// AsOf is when Offset was read, in Unix milliseconds, or 0. Later rewinds apply to it as to a cursor.
 	AsOf int64
 
 	// Cursor continues an earlier read with the same options.
@@ -201,7 +201,7 @@ type Options struct {
 // DefaultOptions read all committed records of partition 0.
 func DefaultOptions() Options {
 	return Options{
-		Offset: Unset, AsOf: Unset, Time: Unset, Tail: Unset, End: Unset, Until: Unset,
+		Offset: Unset, Time: Unset, Tail: Unset, End: Unset, Until: Unset,
 		MaxRecords: NoLimit, MaxBytes: NoLimit, Isolation: partition.ReadCommitted,
 	}
 }

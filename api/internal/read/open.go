@@ -36,7 +36,10 @@ func (e *Engine) Open(ctx context.Context, opts Options, topics ...server.Topic)
 			r.opts.Order = max(opts.Order, OldestFirst)
 		}
 	}
-	if opts.Cursor == "" && opts.Offset >= 0 && opts.AsOf != Unset {
+	if opts.Cursor == "" && opts.Offset > 0 && opts.AsOf > 0 {
+		if opts.AsOf < r.topics[0].limits.Takeovers.Restored {
+			return nil, &Error{Err: ErrTopicRecreated, Topic: topics[0].Name}
+		}
 		r.opts.Offset = r.resume(r.topics[0], opts.Partition, opts.AsOf, opts.Offset)
 	}
 	err := r.seek(ctx)

@@ -57,8 +57,7 @@ func (c *cursor) dropLostPartitions(r *Reader) {
 	}
 }
 
-// resumeAfterRewinds adapts a cursor that has passed check. A wide topic needs nothing, because its
-// read covers only the records that existed when it began.
+// resumeAfterRewinds adapts a cursor that has passed check.
 func (c *cursor) resumeAfterRewinds(r *Reader) error {
 	if c.takeover == r.takeover {
 		return nil
@@ -70,6 +69,8 @@ func (c *cursor) resumeAfterRewinds(r *Reader) error {
 	case !known:
 		return &Error{Err: ErrCursorMismatch, Reason: "it is from a promoted standby, a restore or a recovery whose records this cluster lacks, " +
 			"or from before too many of them; use the current cluster, or omit it to start over"}
+	case c.timePos != nil && c.takeover < limits.Takeovers.Rewinds.Latest(): // it may lack the offsets that would tell
+		return &Error{Err: ErrCursorMismatch, Reason: "the topic was rewound during this read; omit it to start over"}
 	}
 	index := 0
 	for i, t := range c.topics {

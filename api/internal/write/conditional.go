@@ -131,9 +131,16 @@ func (s *Single) checkAsOf() error {
 	if s.AsOf <= 0 || offset < 0 || offset == server.MaxOffset || s.Cond.Key.Check == partition.KeyProbe {
 		return nil
 	}
-	if end := s.History.Resume(s.AsOf, s.Partition, offset+1); end <= offset {
-		return problem.Errorf(problem.CodeKeyPrecondition,
-			"the record at offset %d was lost when the partition was rewound to offset %d; read the key again", offset, end)
+	return CheckAsOf(*s.History, s.AsOf, s.Partition, offset+1, problem.CodeKeyPrecondition)
+}
+
+// CheckAsOf returns a problem with the code if the record before offset next may have been lost after the time asOf.
+func CheckAsOf(history server.Takeovers, asOf int64, p int32, next int64, code string) error {
+	if next > 0 && asOf < history.Restored {
+		return problem.Errorf(code, "the topic was restored after Log-As-Of, so offset %d may have another record; read again", next-1)
+	}
+	if end := history.Resume(asOf, p, next); end != next {
+		return problem.Errorf(code, "the record at offset %d was lost when partition %d was rewound to offset %d; read again", next-1, p, end)
 	}
 	return nil
 }

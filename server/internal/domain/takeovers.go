@@ -16,6 +16,9 @@ type Takeovers struct {
 	List      []Takeover
 	// Rewinds are the other events that have reused offsets of the topic. The methods include them, except for Epoch.
 	Rewinds *Rewinds
+	// Restored is when a topic restore has created the topic, in Unix milliseconds, or 0. The methods ignore it,
+	// because only positions without a topic id need it.
+	Restored int64
 }
 
 // Takeover is one promotion. Ends is nil if the standby did not have the topic.

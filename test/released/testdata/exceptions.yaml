@@ -40,6 +40,7 @@
 - reason: Only package meta can define the command that records a rewind, and the adapters, groups and backups must apply rewinds.
   changes:
     - "api: Deps.AwaitMetadata: new exported name"
+    - "api: Deps.LatestRewind: new exported name"
     - "raft/meta: Image.LastRewind: new exported name"
     - "raft/meta: ReadRewinds: new exported name"
     - "raft/meta: Rewind.DropsLater: new exported name"
@@ -71,8 +72,10 @@
     - "server/group: BeforeRewinds: new exported name"
     - "server/group: Commit.AsOf: new exported name"
     - "server/internal/broker/hosted: Replicas.KeptEnd: new exported name"
+    - "server/internal/broker/hosted: Replicas.LatestRewind: new exported name"
     - "server/internal/broker/hosted: Replicas.UncleanElection: new exported name"
     - "server/internal/domain: Mutation.ForgetsRewinds: new exported name"
+    - "server/internal/domain: Takeovers.Restored: new exported name"
     - "server/internal/domain: Takeovers.Rewinds: new exported name"
     - "server/internal/metadata/metalog: Log.DeleteOrphanedRewinds: new exported name"
 

@@ -32,8 +32,10 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 		h.meta.View(func(img *meta.Image) { readOnly, standby = readonly.Of(img).Err(), readonly.MirrorOf(img) })
 		values.Mirror = cmp.Or(standby, values.Mirror)
 	}
+	history := h.topicMeta.Takeovers(t.ID)
+	history.Restored = h.restoredAt(t)
 	return &TopicEntry{
-		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),
+		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: history.Restored,
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), AutomaticReplication: !t.RFExplicit,
@@ -46,7 +48,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
 			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID), Losses: h.topicMeta.Losses(t.ID),
-			ReadOnly: readOnly, Standby: standby != "", Takeovers: h.topicMeta.Takeovers(t.ID),
+			ReadOnly: readOnly, Standby: standby != "", Takeovers: history,
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}

@@ -44,6 +44,7 @@ type Replicas struct {
 	cache      *Cache
 	readOnly   atomic.Bool
 	takeovers  atomic.Pointer[domain.Takeovers]
+	rewound    atomic.Int64 // see LatestRewind
 
 	keys       *keyindex.Set
 	builders   *replica.Builders

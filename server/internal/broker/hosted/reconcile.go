@@ -186,6 +186,9 @@ func (h *Replicas) reconcile(c metadataChanges) {
 		for _, e := range h.cache.apply(set, gone) {
 			h.removals.add(e)
 		}
+		for _, e := range set {
+			h.rewound.Store(max(h.rewound.Load(), e.Limits.Takeovers.Latest(), e.Limits.Takeovers.Restored))
+		}
 		h.meta.Advance(0)
 	}
 	for p, e := range fresh { // only now, so that applyRole finds the topic in the cache

@@ -16,12 +16,21 @@ import (
 // UncleanElection completes the command that elects a replica whose log may be incomplete. A standby records no
 // rewind, because it copies the same records again, and has the rewinds of its source.
 func (h *Replicas) UncleanElection(ctx context.Context, e *TopicEntry, c meta.RewindLog) meta.Command {
-	if e.Limits.Standby || h.o.Mutation.ForgetsRewinds || !h.meta.AwaitAllowed(ctx, format.Rewinds) || !h.meta.AgreedOn(format.Rewinds) {
-		return &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: c.Partition, Unclean: true, Leader: c.Leader}
+	unrecorded := &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: c.Partition, Unclean: true, Leader: c.Leader}
+	if e.Limits.Standby || h.o.Mutation.ForgetsRewinds {
+		return unrecorded
+	}
+	if !h.meta.AwaitAllowed(ctx, format.Rewinds) || !h.meta.AgreedOn(format.Rewinds) {
+		h.o.Logger.WarnContext(ctx, "readers cannot notice a rewind until the upgrade is finalized; reset the groups and cursors that are beyond the first new offset",
+			"topic", e.Topic.Name, "partition", c.Partition, "first_new_offset", c.End)
+		return unrecorded
 	}
 	c.TopicID, c.MinID = e.Topic.ID, max(h.o.Now().UnixMilli(), e.Limits.Takeovers.Latest()+1)
 	return &c
 }
+
+// LatestRewind returns the time of the latest takeover, rewind or restore that the cached topics have had, or 0.
+func (h *Replicas) LatestRewind() int64 { return h.rewound.Load() }
 
 // KeptEnd returns the offset below which an offline partition keeps its records if leader is elected.
 func (h *Replicas) KeptEnd(ctx context.Context, e *TopicEntry, p int32, leader domain.NodeID) (int64, error) {
