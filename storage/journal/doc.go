@@ -27,7 +27,8 @@
 // invalid frame is therefore the torn tail of an unacknowledged write only if no
 // frame of a later cycle follows it. Otherwise it was synced once and is corrupt.
 // After recovery the journal continues in a new life, whose header records the
-// first LSN, so a torn tail is evaluated only once.
+// first LSN, so a torn tail is evaluated only once. A frame with one flipped bit is
+// neither: recovery corrects it.
 //
 // # Concurrency
 //

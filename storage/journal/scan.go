@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 )
 
 // scanner walks a chain of files.
@@ -51,7 +52,11 @@ func (s *scanner) chain(files []*file, start Start) error {
 			return fmt.Errorf("%w: %s ends before LSN %d, but %s starts at %d",
 				ErrCorrupt, files[max(i-1, 0)].name, s.rec.NextLSN, f.name, f.firstLSN)
 		}
-		at, torn, err := s.file(f)
+		endLSN := uint64(math.MaxUint64)
+		if i < len(files)-1 {
+			endLSN = files[i+1].firstLSN
+		}
+		at, torn, err := s.file(f, endLSN)
 		if err != nil {
 			return err
 		}
@@ -78,8 +83,8 @@ func (s *scanner) chain(files []*file, start Start) error {
 }
 
 // file replays one file, which is in s.buf then. It returns where it ends, and
-// whether in the middle of a cycle.
-func (s *scanner) file(f *file) (at int64, torn bool, err error) {
+// whether in the middle of a cycle. It corrects only frames below endLSN, because an earlier recovery may have dropped the others.
+func (s *scanner) file(f *file, endLSN uint64) (at int64, torn bool, err error) {
 	if err := s.load(f); err != nil {
 		return 0, false, err
 	}
@@ -87,6 +92,10 @@ func (s *scanner) file(f *file) (at int64, torn bool, err error) {
 	var fr Frame
 	for at < int64(len(s.buf)) {
 		n := decodeFrame(s.buf[at:], f.salt, &fr)
+		if n == 0 && s.rec.NextLSN < endLSN && correctFrame(s.buf[at:], f.salt, s.rec.NextLSN) {
+			s.j.opts.Logger.Warn("a flipped bit in the journal was corrected", "file", f.name, "position", at)
+			n = decodeFrame(s.buf[at:], f.salt, &fr)
+		}
 		if n == 0 || fr.mark != f.mark || fr.LSN != s.rec.NextLSN || fr.Cycle-s.rec.LastCycle > 1 {
 			break
 		}

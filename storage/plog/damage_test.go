@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/segment"
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -261,4 +262,35 @@ func TestUnreadableSegmentIsReported(t *testing.T) {
 			t.Errorf("%s: a temporary error has left %+v, %t, %v", name, list, suspect, err)
 		}
 	}
+}
+
+func TestFlippedBitInTheJournalLosesNothing(t *testing.T) {
+	k := newDamageKit(t, 2, 5)
+	const name = "data/journal/00000000.journal"
+	data, err := readFile(k.fs, name, 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	crashed := k.fs.CrashKeepingAll()
+	for _, batch := range k.batches { // the second is in the last cycle
+		start := bytes.Index(data, batch)
+		for at := start - journal.FrameBytes; at < start+len(batch); at++ {
+			k.s.Abort()
+			k.fs = crashed.CrashKeepingAll()
+			if err := k.fs.FlipBit(name, int64(at)); err != nil {
+				t.Fatal(err)
+			}
+			k.open(Config{})
+			k.crash(1, Config{})
+			sameBatches(t, fmt.Sprint("byte ", at-start), readAll(t, k.l), k.batches)
+		}
+	}
+}
+
+func TestDamageInAnOldLastWriteIsNotATornWrite(t *testing.T) {
+	k := newDamageKit(t, 2, 3000, func(o *Options) { o.DirectBytes = 1000 })
+	k.maintain()
+	k.overwrite(segment.HeaderBytes+len(k.batches[0])+500, func(b []byte) { b[0]++ })
+	k.crash(1, Config{})
+	k.wantReads("after the crash", []Damage{{From: 2, To: 4}})
 }

@@ -177,6 +177,7 @@ func (s *Store) addExtents(l *Log) {
 
 // persist writes and syncs the commit cycle's journal frames. Concurrently, it syncs the directly written segments.
 func (s *Store) persist() error {
+	s.lastCycleDirect.Store(s.directs > 0)
 	if s.directs == 0 {
 		return s.writeJournal()
 	}

@@ -27,18 +27,19 @@ type Store struct {
 	tree     vfs.Tree    // syncs all segments with one call; nil if the file system cannot
 	gradual  vfs.Gradual // nil if the file system cannot write back and delete in steps
 
-	journaled      atomic.Uint64 // journal frames below this log sequence number (LSN) are durable
-	lastFileNumber atomic.Uint64 // highest file number assigned so far
-	unwritten      atomic.Int64  // bytes not yet in segments
-	tailCost       atomic.Int64  // bytes of memory used by all logs' caches of recent batches
-	replayBytes    atomic.Int64  // bytes that recovery would have to read
-	measuredDirect atomic.Int64  // see directBytes
-	committedBytes atomic.Int64  // that all commit cycles have written so far
-	journaledBytes atomic.Int64  // the journal space that they have used, in whole pages
-	clock          clock
-	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
-	omitLate       atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes
-	savePurged     atomic.Bool // checkpoints record each log's PurgedOffset; see PersistPurgedOffsets
+	journaled       atomic.Uint64 // journal frames below this log sequence number (LSN) are durable
+	lastFileNumber  atomic.Uint64 // highest file number assigned so far
+	unwritten       atomic.Int64  // bytes not yet in segments
+	tailCost        atomic.Int64  // bytes of memory used by all logs' caches of recent batches
+	replayBytes     atomic.Int64  // bytes that recovery would have to read
+	measuredDirect  atomic.Int64  // see directBytes
+	committedBytes  atomic.Int64  // that all commit cycles have written so far
+	journaledBytes  atomic.Int64  // the journal space that they have used, in whole pages
+	clock           clock
+	arrivalsDirty   atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
+	lastCycleDirect atomic.Bool // the last commit cycle has written directly, and no checkpoint was requested for that
+	omitLate        atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes
+	savePurged      atomic.Bool // checkpoints record each log's PurgedOffset; see PersistPurgedOffsets
 	// nextWriteBehind is the value of unwritten at which the background writer should next write batches to segments.
 	nextWriteBehind atomic.Int64
 	diskFull        atomic.Bool

@@ -3,6 +3,8 @@ package record
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
+	"math/bits"
 )
 
 // AppendLost is AppendHole for records that were lost to damage. The batches have MarkSourceGaps, because no
@@ -34,14 +36,28 @@ func Restore(b []byte, base int64, epoch int32) []byte {
 	if CheckCRC(b) == nil {
 		return b
 	}
-	for bit := 8 * atCRC; len(b) <= maxCorrected && bit < 8*len(b); bit++ {
-		b[bit/8] ^= 1 << (bit % 8)
-		if b[atAttributes+1]&bitControl != 0 && CheckCRC(b) == nil {
-			return b
-		}
-		b[bit/8] ^= 1 << (bit % 8)
+	if len(b) > maxCorrected {
+		return nil
 	}
-	return nil
+	difference := checksum(b) ^ binary.BigEndian.Uint32(b[atCRC:])
+	if bit, ok := FlippedBit(len(b)-atAttributes, difference); ok {
+		b[atAttributes+bit/8] ^= 1 << (bit % 8)
+	} else if bits.OnesCount32(difference) == 1 {
+		binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
+	}
+	if b[atAttributes+1]&bitControl == 0 || CheckCRC(b) != nil {
+		return nil
+	}
+	return b
+}
+
+// FlippedBit returns the bit in size bytes that changes their CRC-32C by difference. Bit 0 is the lowest of the first byte.
+func FlippedBit(size int, difference uint32) (bit int, ok bool) {
+	effect := uint32(crc32.Castagnoli) // of the last bit
+	for bit = 8*size - 1; bit >= 0 && effect != difference; bit-- {
+		effect = effect>>1 ^ crc32.Castagnoli*(effect&1)
+	}
+	return bit, bit >= 0
 }
 
 // Extent returns the base offset, the number of offsets and the size that a header states, without validating it.

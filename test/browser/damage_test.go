@@ -16,8 +16,7 @@ func TestBrowserDamage(t *testing.T) {
 	browser(t) // skip before a cluster is started
 	var dir string
 	c := servertest.StartCluster(t, 1, servertest.WithConfig(func(c *config.Config) { dir = c.DataDir }))
-	s := &site{tab: openTab(t, c.Nodes[0].URL), cluster: c}
-	s.call("POST", "/v1/topics/t/records", `"unreadable"`)
+	(&site{tab: openTab(t, c.Nodes[0].URL), cluster: c}).call("POST", "/v1/topics/t/records", `"unreadable"`)
 	c.Stop(c.Nodes...)
 	names, _ := filepath.Glob(dir + "/logs/logs/*/*.seg")
 	for _, name := range names {
@@ -29,7 +28,8 @@ func TestBrowserDamage(t *testing.T) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.call("POST", "/v1/topics/t/records", `"next"`) // the replay of the partition finds the damage
+	s := &site{tab: openTab(t, c.Nodes[0].URL), cluster: c} // the node has another port now
+	s.call("POST", "/v1/topics/t/records", `"next"`)        // the replay of the partition finds the damage
 
 	s.show("")
 	s.await(`document.querySelector("[data-damage] [data-of=offsets]")?.innerText.includes("0 to 0")`)

@@ -177,6 +177,7 @@
     - "storage/plog: Store.ScrubAge: new exported name"
     - "storage/record: AppendLost: new exported name"
     - "storage/record: Extent: new exported name"
+    - "storage/record: FlippedBit: new exported name"
     - "storage/record: Restore: new exported name"
     - "storage/segment: Damage.From: new exported name"
     - "storage/segment: Damage.Header: new exported name"

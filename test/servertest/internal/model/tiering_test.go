@@ -76,7 +76,7 @@ func (m *tieringModel) check(s *state) (found []violation) {
 // checkStoreError gets the error responses of all operations.
 func (r *run) checkStoreError(res *response, sent time.Time) {
 	switch {
-	case res.problem.Code == "corrupt_log":
+	case res.problem.Code == "corrupt_log" && !strings.Contains(res.request, flipped): // verifyFlips checks its own topic
 		r.violate("lost in the object store: %v", res.err())
 	case res.problem.Code == "object_store_unavailable" && !strings.Contains(res.request, "/v1/storage") && !strings.HasSuffix(res.request, "/restore"):
 		r.requireOutage(res.err(), sent)
