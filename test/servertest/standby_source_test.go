@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
@@ -30,6 +31,31 @@ func TestStandbySwitchesWithoutItsListedNode(t *testing.T) {
 	beginPromotion(t, n, client.MirrorPromoteOptions{DryRun: true})
 	promoteStandby(t, n, false)
 	wantValues(t, n, "t", "before", "after")
+}
+
+func TestSwitchStopsNoWritesUntilEachPartitionIsBeingCopied(t *testing.T) {
+	parallel(t)
+	var silent atomic.Bool
+	source := Start(t, withMirrors(t), NoSync())
+	n := Start(t, withMirrors(t), NoSync(), func(o *options) { o.tuning.FenceLease = time.Second }, withEditedSource(func(frame []byte) []byte {
+		if silent.Load() && bytes.Contains(frame, []byte("the last record")) {
+			return nil
+		}
+		return frame
+	}))
+	produce(t, source, "t", "the last record")
+	createMirror(t, n, standbySettings(false, source))
+	awaitStandby(t, n)
+	silent.Store(true)
+	n.Restart()
+	beginPromotion(t, n, client.MirrorPromoteOptions{})
+	m := awaitMirror(t, n, "a blocker", func(m client.Mirror) bool { return strings.Contains(fmt.Sprint(m.Promotion.Blockers), "t/0 is being checked") })
+	if m.Promotion.State != "running" {
+		t.Fatalf("%+v", m.Promotion)
+	}
+	produce(t, source, "other", "accepted")
+	silent.Store(false)
+	awaitPromotion(t, n, "complete")
 }
 
 func TestSourceAuditsItsStandbys(t *testing.T) {

@@ -200,11 +200,19 @@ func (s *Service) observe(ctx context.Context, client *source.Client, m *mirrors
 		case s.o.Mutation.PromotesEarly:
 		case here.LocalEnd != there.End:
 			o.behind = append(o.behind, strings.TrimSuffix(fmt.Sprintf("%s ends at offset %d, and its source at %d: %s", p, here.LocalEnd, there.End, here.Error), ": "))
-		case !here.Settled || here.CheckedIn == nil || *here.CheckedIn != leaders[p].Epoch: // equal ends do not prove equal records
-			o.behind = append(o.behind, fmt.Sprintf("%s is being checked against the source: %s", p, cmp.Or(here.Error, "a leader has changed")))
+		case !here.Settled || !here.isCheckedIn(leaders[p].Epoch): // equal ends do not prove equal records
+			o.behind = append(o.behind, here.notChecked(p).Error())
 		}
 	}
 	return o
+}
+
+func (r *partitionReport) isCheckedIn(epoch int32) bool {
+	return r.CheckedIn != nil && *r.CheckedIn == epoch
+}
+
+func (r *partitionReport) notChecked(p source.Partition) error {
+	return fmt.Errorf("%s is being checked against the source: %s", p, cmp.Or(r.Error, "a leader has changed"))
 }
 
 func sortedPartitions[V any](m map[source.Partition]V) []source.Partition {

@@ -78,7 +78,7 @@ func (s *standby) drainSource(ctx context.Context) (obstacles []string, _ error)
 			_, err = s.settledOffsets(ctx, slices.DeleteFunc(feed.Topics(s.meta, s.replicas.Cache()), func(e *hosted.TopicEntry) bool {
 				return m.Topics[e.Topic.Name].LocalID == uuid.UUID(e.Topic.ID)
 			}), 0)
-			err = cmp.Or(err, s.checkStateLogs(), s.copyGroups(ctx))
+			err = cmp.Or(err, s.checkStateLogs(), s.copyGroups(ctx), s.checkCopiers(ctx, m))
 		}
 		switch {
 		case err != nil:
@@ -150,6 +150,26 @@ func (s *standby) checkStateLogs() error {
 		for _, p := range e.Partitions {
 			if state := p.State(); state.Leader == 0 || len(state.ISR) < s.replicas.MinISR(e, state) {
 				return fmt.Errorf("%s/%d has too few in-sync replicas", e.Topic.Name, p.Number)
+			}
+		}
+	}
+	return nil
+}
+
+// checkCopiers fails while a copier has not reached the current leader of its partition, as when it still waits for a
+// node that has become silent. That can take longer than the source may stay read-only.
+func (s *standby) checkCopiers(ctx context.Context, m *mirrors.Mirror) error {
+	topics := promoting(m)
+	there, err := s.client.Describe(ctx, append([]string{}, topics...))
+	if err != nil {
+		return err
+	}
+	all := s.gather(ctx, s.catalog.Load(), m)
+	for _, name := range topics {
+		for number, leader := range there.Topics[name].Leaders {
+			p := source.Partition{Topic: name, Number: int32(number)}
+			if here := s.position(all, m.Topics[name], p); !here.isCheckedIn(leader.Epoch) {
+				return here.notChecked(p)
 			}
 		}
 	}
@@ -247,8 +267,8 @@ func (s *standby) compareEnds(ctx context.Context, res *feed.Response, stage rea
 		for number, end := range res.Ends[t.ID] {
 			p := source.Partition{Topic: name, Number: int32(number)}
 			here := s.position(all, m.Topics[name], p)
-			if here.LocalEnd != end || !here.Settled || here.CheckedIn == nil || *here.CheckedIn != res.Final[t.ID][number].Epoch {
-				return all, fmt.Errorf("%s is being checked against the source: %s", p, cmp.Or(here.Error, "a leader has changed"))
+			if here.LocalEnd != end || !here.Settled || !here.isCheckedIn(res.Final[t.ID][number].Epoch) {
+				return all, here.notChecked(p)
 			}
 			if start := res.Final[t.ID][number].Start; here.Start < start { // the copier may not have seen the trim yet
 				if _, err := s.callLeader(ctx, logRequest{Partition: p, Op: opTrim, Offset: start}); err != nil {

@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,6 +109,30 @@ func TestRequestsOutlastASlowLinkButNotASilentOne(t *testing.T) {
 		_, err := fakeBroker{pause: time.Hour}.connect(t, mirrorspec.Settings{}).Describe(t.Context(), nil)
 		if err == nil || time.Since(began) > 2*RequestTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestOffsetsWaitOnceForASilentBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		c, err := Connect(&mirrorspec.Settings{Source: []string{"seed.test:9092"}}, Known{}, func(_ context.Context, address string) (net.Conn, error) {
+			var b fakeBroker
+			if address != "seed.test:9092" {
+				b.pause = time.Hour
+				dials.Add(1)
+			}
+			near, far := net.Pipe()
+			go b.serve(t.Context(), far)
+			return near, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		began, p := time.Now(), Partition{Topic: "t"}
+		if o := c.Offsets(t.Context(), map[Partition]Leader{p: {}})[p]; o.Err == nil || dials.Load() == 0 || time.Since(began) > 2*RequestTimeout {
+			t.Errorf("after %v and %d connections: %+v", time.Since(began), dials.Load(), o)
 		}
 	})
 }

@@ -41,9 +41,12 @@ func (c *Client) Offsets(ctx context.Context, leaders map[Partition]Leader) map[
 	for broker, epochs := range byBroker {
 		wg.Go(func() {
 			// In this order, Start ≤ Stable ≤ End.
-			start := c.listOffsets(ctx, broker, epochs, earliest, 0)
-			stable := c.listOffsets(ctx, broker, epochs, latest, ReadCommitted)
-			end := c.listOffsets(ctx, broker, epochs, latest, 0)
+			start, failure := c.listOffsets(ctx, broker, epochs, earliest, 0)
+			var stable, end map[Partition]listed
+			if failure == nil { // Each request would wait as long for a silent broker.
+				stable, _ = c.listOffsets(ctx, broker, epochs, latest, ReadCommitted)
+				end, _ = c.listOffsets(ctx, broker, epochs, latest, 0)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			for p := range epochs {
@@ -60,7 +63,8 @@ type listed struct {
 	err    error
 }
 
-func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Partition]int32, timestamp int64, isolation int8) map[Partition]listed {
+// listOffsets has an entry for each partition, even if the request fails.
+func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Partition]int32, timestamp int64, isolation int8) (map[Partition]listed, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
 	for topic, partitions := range ByTopic(epochs) {
@@ -87,7 +91,7 @@ func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Parti
 			}
 		}
 	}
-	return result
+	return result, err
 }
 
 // EpochQuery asks the leader of the epoch Current where Epoch ends.
