@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
@@ -28,6 +29,7 @@ type request struct {
 	Report  uuid.UUID      `json:"report,omitzero"` // the id of a mirror
 	Verify  *verifyRequest `json:"verify,omitempty"`
 	Log     *logRequest    `json:"log,omitempty"`
+	Token   *feed.LogID    `json:"token,omitempty"`
 	Settle  bool           `json:"settle,omitempty"`
 	Deleted bool           `json:"deleted,omitempty"` // asks for the deleted topics of which the node still has a log
 }
@@ -40,6 +42,7 @@ type response struct {
 	End        int64                    `json:"end,omitempty"`      // of the log of a logRequest
 	Busy       []string                 `json:"busy,omitempty"`     // queues with locked jobs, and open Kafka transactions
 	Warnings   []string                 `json:"warnings,omitempty"`
+	Token      feed.Token               `json:"token,omitzero"`
 }
 
 func (s *Service) call(ctx context.Context, node server.NodeID, req request) (res response, err error) {
@@ -70,6 +73,10 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	}
 	if req.Deleted {
 		return response{Deleted: s.replicas.DeletedTopics()}, nil
+	}
+	if req.Token != nil {
+		res.Token, err = s.feed.Token(*req.Token)
+		return res, err
 	}
 	if req.Log != nil {
 		res.End, err = s.serveLog(ctx, req.Log)

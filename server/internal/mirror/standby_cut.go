@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/txncut"
@@ -220,18 +221,20 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 	if err != nil {
 		return err
 	}
-	at, changes := time.UnixMilli(m.Standby.Takeover), []meta.EntryChange{}
 	moved := slices.DeleteFunc(slices.Clone(plan), func(r rewrite) bool { return r.Tiered })
-	for _, r := range moved {
-		value, _ := json.Marshal(r) // None of its types can fail.
-		changes = append(changes, meta.EntryChange{Key: fmt.Sprint(rewritePrefix, m.Topics[r.Topic].LocalID, "/", r.Number), Value: value})
-	}
-	err = forEach(len(moved), func(i int) error {
+	at, changes := time.UnixMilli(m.Standby.Takeover), make([]meta.EntryChange, len(moved))
+	err = forEach(len(moved), func(i int) (err error) {
 		r := moved[i]
 		aside := logRequest{Partition: source.Partition{Topic: asideName(r.Topic, at), Number: r.Number}, From: r.Topic, Offset: r.From, Only: r.excluded}
 		kept := logRequest{Partition: source.Partition{Topic: keptName(r.Topic, m), Number: r.Number}, From: r.Topic, Offset: r.From, Except: r.excluded, Producers: true}
 		e := s.localTopic(m.Topics[r.Topic])
-		return cmp.Or(s.saveTail(ctx, e, aside, r.End), s.saveTail(ctx, e, kept, r.End))
+		if err := cmp.Or(s.saveTail(ctx, e, aside, r.End), s.saveTail(ctx, e, kept, r.End)); err != nil {
+			return err
+		}
+		r.End, err = s.saveToken(ctx, e, kept.Partition, r.Start)
+		value, _ := json.Marshal(r) // None of its types can fail.
+		changes[i] = meta.EntryChange{Key: fmt.Sprint(rewritePrefix, m.Topics[r.Topic].LocalID, "/", r.Number), Value: value}
+		return err
 	})
 	for _, topic := range slices.CompactFunc(moved, func(a, b rewrite) bool { return a.Topic == b.Topic }) {
 		if err == nil {
@@ -252,6 +255,22 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 		return err
 	}
 	return s.meta.SetEntries(ctx, spaces.StandbyCut, append(changes, meta.EntryChange{Key: cutValidKey}))
+}
+
+// saveToken appends the fence token and the producers of a partition's deleted records to its kept tail, and returns the
+// end of that tail. Only snapshots have them, and the truncation may remove all snapshots.
+func (s *standby) saveToken(ctx context.Context, e *hosted.TopicEntry, kept source.Partition, start int64) (int64, error) {
+	end, err := s.callLeader(ctx, logRequest{Partition: kept, Op: opEnd})
+	if err != nil || start == 0 {
+		return end, err
+	}
+	limited, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	res, err := s.call(limited, e.Partitions[kept.Number].State().Leader, request{Token: &feed.LogID{Topic: uuid.UUID(e.Topic.ID), Partition: kept.Number}})
+	if err != nil {
+		return 0, err
+	}
+	return s.callLeader(ctx, logRequest{Partition: kept, Op: opFill, Offset: end, Batch: copier.Restate(&res.Token, start, end, s.now().UnixMilli())})
 }
 
 // removeIncomplete leaves only whole transactions in the logs of a forced promotion. It is safe to repeat until the

@@ -26,7 +26,7 @@ import (
 const (
 	opAppend      = "append"      // appends Batch to an internal log that ends at Offset
 	opSave        = "save"        // continues a log with the records of the topic From, which begin at Offset
-	opFill        = "fill"        // appends Batch to a set-aside log, unless that is beyond Offset
+	opFill        = "fill"        // appends the batches in Batch to a set-aside log, unless that is beyond Offset
 	opTrim        = "trim"        // deletes the records below Offset
 	opCut         = "cut"         // truncates the log at Offset when Epoch begins
 	opExpectCut   = "expect-cut"  // tells any replica of an opCut
@@ -107,8 +107,13 @@ func (s *Service) appendState(ctx context.Context, req *logRequest) (err error) 
 }
 
 func fillLog(ctx context.Context, log *replica.Replica, req *logRequest) (err error) {
-	if o := log.Offsets(); o.LogEnd <= req.Offset {
-		_, err = log.BeginMirror(o.LeaderEpoch, req.Batch)
+	o := log.Offsets()
+	for rest := req.Batch; err == nil && len(rest) > 0 && o.LogEnd <= req.Offset; {
+		var batch []byte
+		batch, rest, err = record.Split(rest)
+		if err == nil {
+			_, err = log.BeginMirror(o.LeaderEpoch, batch)
+		}
 	}
 	if err == nil {
 		_, err = log.Point(ctx)
@@ -125,7 +130,7 @@ func (s *Service) saveRecords(ctx context.Context, to *replica.Replica, req *log
 		return err
 	}
 	res, err := s.o.Broker.Read(ctx, server.ReadRequest{Topic: req.From, Partition: req.Number, Offset: from, MaxBytes: 1 << 20, Isolation: partition.ReadCommitted})
-	if err != nil {
+	if err != nil && !errors.Is(err, server.ErrOffsetBeyondEnd) { // An earlier attempt may have appended to the copy.
 		return err
 	}
 	out, err := convert.Convert(convert.Input{

@@ -181,8 +181,8 @@ func (c *converter) keeps(batch []byte, h *record.Header) (bool, error) {
 		c.aborting[c.in.Aborted[0].ProducerID] = true
 	}
 	switch {
-	case h.Count == 0:
-		return false, nil
+	case h.Count == 0: // It may have the epoch and sequence of a producer whose records are deleted.
+		return c.in.Producers && !h.Transactional() && h.ProducerID >= 0 && h.BaseSequence >= 0, nil
 	case !h.Control():
 		return !h.Transactional() || !c.aborting[h.ProducerID], nil
 	case !h.Transactional():

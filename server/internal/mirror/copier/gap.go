@@ -45,10 +45,7 @@ func fillGap(from, to int64, token *feed.Token, now int64) (batches [][]byte, _ 
 	} else if token.Error != "" {
 		return nil, fmt.Errorf("read the fence token and the producers at the source: %s", token.Error)
 	}
-	kept := map[int64][]byte{token.Offset: record.FenceControl(string(token.Value), now)}
-	for _, p := range token.Producers {
-		kept[p.Offset] = emptyBatch(p)
-	}
+	kept := batchesOf(token, now)
 	for _, offset := range slices.Sorted(maps.Keys(kept)) {
 		record.Place(kept[offset], offset, -1)
 		h, err := record.ParseHeader(kept[offset])
@@ -63,6 +60,27 @@ func fillGap(from, to int64, token *feed.Token, now int64) (batches [][]byte, _ 
 	}
 	holes, err := convert.Holes(from, to)
 	return append(batches, holes...), err
+}
+
+// Restate returns batches that repeat, from the offset at on, what the deleted records below start have set.
+func Restate(token *feed.Token, start, at, now int64) (batches []byte) {
+	kept := batchesOf(token, now)
+	for _, offset := range slices.Sorted(maps.Keys(kept)) {
+		record.Place(kept[offset], at, -1)
+		if h, err := record.ParseHeader(kept[offset]); err == nil && offset >= 0 && offset < start {
+			batches, at = append(batches, kept[offset]...), h.NextOffset()
+		}
+	}
+	return batches
+}
+
+// batchesOf returns the batches that set a token, by their original offsets.
+func batchesOf(token *feed.Token, now int64) map[int64][]byte {
+	batches := map[int64][]byte{token.Offset: record.FenceControl(string(token.Value), now)}
+	for _, p := range token.Producers {
+		batches[p.Offset] = emptyBatch(p)
+	}
+	return batches
 }
 
 // emptyBatch returns a producer's batch without its records, as Kafka's compaction leaves it.

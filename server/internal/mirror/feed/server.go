@@ -112,7 +112,7 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 		res.Retained, err = s.retained(ctx, req.Retained)
 	}
 	for _, id := range req.Tokens {
-		token, err := s.token(id)
+		token, err := s.Token(id)
 		if err != nil {
 			token = Token{Error: err.Error()}
 		}
@@ -121,7 +121,8 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	return err
 }
 
-func (s *Server) token(id LogID) (Token, error) {
+// Token describes a partition that this node leads.
+func (s *Server) Token(id LogID) (Token, error) {
 	e := s.Cache.TopicByID(server.TopicID(id.Topic))
 	if e == nil || id.Partition < 0 || id.Partition >= e.Topic.Partitions {
 		return Token{}, server.ErrUnknownTopic
