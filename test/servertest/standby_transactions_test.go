@@ -103,6 +103,29 @@ func TestForcedPromotionKeepsTransactionsWhole(t *testing.T) {
 	readFromCursor(t, n, cursor, "between after half")
 }
 
+func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) {
+	old, n := startStandby(t)
+	createSourceTopic(t, old, "credits", 1, nil)
+	write := func(to *Node, epoch, sequence, status int) {
+		t.Helper()
+		call(t, to, "POST /v1/topics/t/records?partition=0&fence=w", fmt.Sprint(sequence),
+			"Producer-Id: p", fmt.Sprint("Producer-Epoch: ", epoch), fmt.Sprint("Producer-Seq: ", sequence)).want(t, status)
+	}
+	call(t, old, "PUT /v1/topics/t/partitions/0/fence", `{"token":"w"}`, jsonType).want(t, http.StatusNoContent)
+	write(old, 1, 0, http.StatusCreated)
+	awaitStandby(t, n)
+	trimSource(t, old, "t", 2)
+	openKafkaTransaction(t, old, "credits", "open")
+	transfer(t, old, "half")
+	awaitCopied(t, old, n, "t")
+	wait.Until(t, "the trim at the standby", func() bool { return logStartOf(t, n, "t") == 2 })
+	wantWarning(t, promoteStandby(t, n, true).Warnings, "t/0 has 1 from offset 2")
+	n.Restart()
+	write(n, 0, 0, http.StatusForbidden)
+	write(n, 1, 2, http.StatusConflict)
+	write(n, 1, 1, http.StatusCreated)
+}
+
 func TestFailbackDropsTheTransactionsThatWereSetAside(t *testing.T) {
 	parallel(t)
 	old, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
@@ -196,6 +219,28 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	}
 	promoteStandby(t, n, true)
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
+}
+
+func TestStandbyWaitsForTransactionsWhosePartitionsWereCompactedAway(t *testing.T) {
+	source, n := startStandby(t)
+	configs := map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"}
+	if _, err := source.Broker.EnsureInternalTopic(t.Context(), server.TopicSpec{Name: "__transaction_state", Partitions: 1, Configs: configs}); err != nil {
+		t.Fatal(err)
+	}
+	createSourceTopic(t, source, "credits", 1, nil)
+	transfer(t, source, "whole")
+	pauseStandby(t, n)
+	openKafkaTransaction(t, source, "credits", "open")
+	transfer(t, source, "half")
+	commitWithID(t, source, "other", "later") // It replaces the record that lists the partitions of the last transaction.
+	wait.Until(t, "the compaction of the transaction log", func() bool { // It has two transactional ids and three requests.
+		return source.Node().Maintain(t.Context()) == nil && len(values(t, source, "__transaction_state", 0, "")) == 5
+	})
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	outlasted := time.Now().Add(6 * time.Second) // The state waits for 5 seconds for an unrelated partition.
+	awaitMirror(t, n, "the end of that wait", func(m client.Mirror) bool { return m.Sync[0].SyncedAt.After(outlasted) })
+	promoteStandby(t, n, true)
+	wantValues(t, n, "t", "whole")
 }
 
 func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {

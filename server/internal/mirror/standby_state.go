@@ -55,6 +55,8 @@ type checkpoint struct {
 	stable  feed.Ends
 	// committed are the partitions to which the newly decided transactions have written. It is nil until they are known.
 	committed map[source.Partition]bool
+	// anywhere is set if those transactions may have written to any partition, because the source cannot tell.
+	anywhere bool
 }
 
 // outcome says whether the standby has the records and transactions that the source had at a time.
@@ -87,6 +89,7 @@ func (s *standby) fill(c *checkpoint, res *feed.Response) *checkpoint {
 		return nil
 	}
 	c.ends, c.logs, c.decided, c.stable = maps.Clone(res.Ends), res.Logs, res.Decisions, res.Stable
+	c.anywhere = !c.decided
 	for name := range s.staleSpaces {
 		if spaces.Of(name).Standby == spaces.AfterRecords {
 			c.spaces[name] = s.spaces[name]
@@ -120,7 +123,7 @@ func (s *standby) copyState(ctx context.Context) error {
 			err = s.storeTransactions(ctx, c)
 		}
 		if s.waiting == nil {
-			s.ended.Store(&outcome{c.began, err})
+			s.ended.Store(&outcome{c.began, cmp.Or(err, unreadTransactions(c.logs))})
 		}
 		if err == nil {
 			err = s.storeCheckpoint(ctx, c)
@@ -131,6 +134,17 @@ func (s *standby) copyState(ctx context.Context) error {
 		warnings := warningsOf("jobs and group offsets are copied without waiting for these partitions, so a failover may lose what was written there", leftOut)
 		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules]), warnings: warnings}, err
 	})
+}
+
+// unreadTransactions holds group offsets back while a partition of the transaction log accepts commits that are not
+// copied. A promotion would set those transactions aside, and their groups would skip the input.
+func unreadTransactions(logs []feed.Changes) error {
+	for _, l := range logs {
+		if l.Topic == transactions.Topic && l.Error != "" && l.Error != server.ErrNoLeader.Error() {
+			return fmt.Errorf("read %s/%d at the source: %s", l.Topic, l.Partition, l.Error)
+		}
+	}
+	return nil
 }
 
 // behindError lists partitions that lack records.
@@ -162,7 +176,7 @@ func (s *standby) findCommitted(ctx context.Context, c *checkpoint) error {
 	committed := map[source.Partition]bool{}
 	for _, l := range c.logs {
 		var included int64
-		if l.All && len(l.Commits) > 0 && c.before[source.Partition{Topic: l.Topic, Number: l.Partition}] > 0 {
+		if l.All && (len(l.Commits) > 0 || l.Compacted > 0) && c.before[source.Partition{Topic: l.Topic, Number: l.Partition}] > 0 {
 			stored, err := s.decisions(ctx, l.Partition)
 			if err != nil {
 				return err
@@ -171,6 +185,7 @@ func (s *standby) findCommitted(ctx context.Context, c *checkpoint) error {
 				included = max(included, d.Number)
 			}
 		}
+		c.anywhere = c.anywhere || l.Compacted > included
 		for topic, numbers := range l.Commits {
 			for p, number := range numbers {
 				if number > included {
@@ -236,8 +251,7 @@ func (s *standby) shortfalls(ctx context.Context, m *mirrors.Mirror, c *checkpoi
 			} else if stop.Reason != "" {
 				p.fault = "has stopped (" + stop.Reason + ")"
 			}
-			// Without decisions, any partition that accepts writes may have a part of a transaction.
-			p.required = m.Promotion.Running() || c.committed[p.Partition] || !c.decided && end >= 0
+			p.required = m.Promotion.Running() || c.committed[p.Partition] || c.anywhere && end >= 0
 			if p.fault != "" || p.have < end {
 				list = append(list, p)
 			}
@@ -290,7 +304,7 @@ func (s *standby) storeTransactions(ctx context.Context, c *checkpoint) error {
 		}
 	}
 	deciding := func(l feed.Changes) bool {
-		return l.Topic == transactions.Topic && l.Error == "" && (len(l.Commits) > 0 || l.All && len(l.Records) > 0)
+		return l.Topic == transactions.Topic && l.Error == "" && (len(l.Commits) > 0 || (l.All || l.Compacted > 0) && len(l.Records) > 0)
 	}
 	if err := s.storeLogs(ctx, c, slices.DeleteFunc(slices.Clone(c.logs), func(l feed.Changes) bool { return !deciding(l) })); err != nil {
 		return err

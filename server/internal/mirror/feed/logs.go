@@ -58,6 +58,8 @@ type Changes struct {
 	Error   string           `json:"error,omitempty"`
 	// Commits has, by topic and partition, the number of the last committed transaction that wrote there.
 	Commits map[string]map[int32]int64 `json:"commits,omitempty"`
+	// Compacted is an offset after the last record that compaction has removed. Commits may lack transactions up to that number.
+	Compacted int64 `json:"compacted,omitempty"`
 }
 
 // Record deletes its key if it has no value.
@@ -159,6 +161,8 @@ func ReadChanges(ctx context.Context, log Reader, from Position, tombstonesLast 
 			return nil
 		case compacted && old:
 			return errStartOver
+		case compacted && from.Decisions && from.Topic == transactions.Topic:
+			c.Compacted = h.NextOffset()
 		}
 		c.Next, c.Epoch, c.Written = h.NextOffset(), h.LeaderEpoch, h.MaxTimestamp
 		if _, err := reader.Reset(batch, 0); err != nil || h.Control() {
