@@ -160,8 +160,11 @@ func (p *ledPartition) loadState() error {
 	if p.mayLackWrites() && !delivery.Intact(pages) {
 		p.l.o.Logger.Error("a part of a queue's state was lost to damage, so its jobs are delivered again", "partition", p.String())
 		state = delivery.Restart(p.config(q), start, pages)
-	} else if state, err = delivery.Load(p.config(q), start, pages); err != nil {
-		return err
+	} else {
+		state, err = delivery.Load(p.config(q), start, pages)
+		if err != nil {
+			return err
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

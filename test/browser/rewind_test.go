@@ -43,7 +43,8 @@ func TestTailContinuesAfterARewind(t *testing.T) {
 	s.press("■ Stop")
 	current.Store(restored)
 	s.cluster.Nodes[0] = restored
-	if api, err = client.New(restored.URL); err == nil {
+	api, err = client.New(restored.URL)
+	if err == nil {
 		defer api.Close()
 		_, err = backup.Restore(t.Context(), api, dir, o)
 	}

@@ -11,6 +11,8 @@ declare namespace API {
     node_id: number; nodes: Node[]; trace_url?: string; racks?: Rack[]; under_spread_partitions?: number;
     one_rack_partitions?: number;
     quorum_needs_one_rack?: boolean;
+    damaged_ranges?: number;
+    damage?: {node: number; topic: string; partition: number; first_offset: number; last_offset: number}[];
   }
   interface NumberRange {
     first: number;
