@@ -107,7 +107,7 @@ func (l *Log) suspect(view *segment.Segment, err error) error {
 }
 
 // noteUnreadable marks a segment for a survey if the disk could not read it. The error may be temporary, so it
-// proves no damage. If the survey fails too, another replica can replace the log.
+// proves no damage. If the survey fails too, the pages count as damaged.
 func (l *Log) noteUnreadable(view *segment.Segment, err error) {
 	if errors.Is(err, syscall.EIO) {
 		l.markSuspect(view, err)
@@ -152,8 +152,9 @@ func (l *Log) segmentsWhere(selected func(*segment.Segment) bool) (views []segme
 
 // Survey finds the damaged ranges of the suspect segments. It repairs those that need no other copy: damage below the
 // log's start, in the header of a file, or in a field that record.Restore can restore.
-func (l *Log) Survey(ctx context.Context) error {
-	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool { return seg.Suspect })
+// If again is set, it also checks that known damage still exists.
+func (l *Log) Survey(ctx context.Context, again bool) error {
+	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool { return seg.Suspect || again && len(seg.Damaged) > 0 })
 	for i := range views {
 		damaged, err := l.survey(&views[i], gen, func(int64) error { return context.Cause(ctx) })
 		if err != nil {

@@ -52,7 +52,7 @@ func (k *damageKit) overwrite(at int, change func(b []byte)) {
 // survey returns the damage that remains after the log has restored what it can.
 func (k *damageKit) survey() []Damage {
 	_ = k.s.Scrub(k.t.Context()) // it reports the damage
-	if err := k.l.Survey(k.t.Context()); err != nil {
+	if err := k.l.Survey(k.t.Context(), false); err != nil {
 		k.t.Fatal(err)
 	}
 	list, _ := k.l.Damage()
@@ -253,11 +253,17 @@ func TestUnreadableSegmentIsReported(t *testing.T) {
 		k.checkpoint()
 		faults := k.faulty(Config{})
 		faults.Add(vfs.Rule{Op: vfs.OpRead, Glob: "*.seg", Err: syscall.EIO})
-		if err := read(k); !errors.Is(err, syscall.EIO) || reports != 1 || k.l.Survey(t.Context()) == nil {
+		if err := read(k); !errors.Is(err, syscall.EIO) || reports != 1 {
 			t.Errorf("%s: %v, with %d reports", name, err, reports)
 		}
+		err := k.l.Survey(t.Context(), false)
+		if list, _ := k.l.Damage(); err != nil || len(list) != 1 || list[0].From != 0 || list[0].To != 2 {
+			t.Errorf("%s: a lasting error has left %+v, %v", name, list, err)
+		}
+		k.add(rec(3, "", "c"))
+		k.checkpoint() // the index is completed without the unreadable pages
 		faults.Clear()
-		err := k.l.Survey(t.Context())
+		err = k.l.Survey(t.Context(), true)
 		if list, suspect := k.l.Damage(); err != nil || suspect || len(list) > 0 {
 			t.Errorf("%s: a temporary error has left %+v, %t, %v", name, list, suspect, err)
 		}
@@ -293,4 +299,29 @@ func TestDamageInAnOldLastWriteIsNotATornWrite(t *testing.T) {
 	k.overwrite(segment.HeaderBytes+len(k.batches[0])+500, func(b []byte) { b[0]++ })
 	k.crash(1, Config{})
 	k.wantReads("after the crash", []Damage{{From: 2, To: 4}})
+}
+
+func TestDamagedDirectWriteKeepsItsEpoch(t *testing.T) {
+	for name, at := range map[string]int{"value": 500, "header": 0} {
+		k := newDamageKit(t, 3, 3000, func(o *Options) { o.DirectBytes = 1000 })
+		k.overwrite(segment.HeaderBytes+at, func(b []byte) { copy(b, "overwritten with some text") })
+		k.crash(1, Config{})
+		if got, want := k.l.EpochAt(0), mustHeader(k.batches[0]).LeaderEpoch; got != want {
+			t.Errorf("%s: epoch %d, want %d", name, got, want)
+		}
+	}
+}
+
+func TestTruncationAfterDamageIsReplayed(t *testing.T) {
+	k := newDamageKit(t, 4, 5)
+	k.checkpoint()
+	k.crash(1, Config{})
+	k.overwrite(segment.HeaderBytes+70, func(b []byte) { b[0]++ })
+	k.survey()
+	if err := k.l.Truncate(t.Context(), 6); err != nil {
+		t.Fatal(err)
+	}
+	k.crash(1, Config{})
+	k.repair(k.survey()...)
+	sameBatches(t, "repaired", readAll(t, k.l), k.batches[:3])
 }

@@ -177,8 +177,8 @@ func (s *Store) addExtents(l *Log) {
 
 // persist writes and syncs the commit cycle's journal frames. Concurrently, it syncs the directly written segments.
 func (s *Store) persist() error {
-	s.lastCycleDirect.Store(s.directs > 0)
 	if s.directs == 0 {
+		s.lastCycleDirect.Store(false)
 		return s.writeJournal()
 	}
 	logs := make([]*Log, 0, s.directs)
@@ -203,6 +203,7 @@ func (s *Store) persist() error {
 	s.markExtentsKnown()
 	s.opts.pause("between")
 	s.releaseParts()
+	s.lastCycleDirect.Store(true)
 	return nil
 }
 

@@ -1,9 +1,12 @@
 package plog
 
 import (
+	"cmp"
+	"slices"
 	"sort"
 
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/storage/segment"
 )
 
 // epochStart is a leader epoch and the offset of its first batch.
@@ -27,6 +30,21 @@ func (e *epochs) add(epoch int32, start int64) {
 		*e = append((*e)[:1], (*e)[2:]...)
 	}
 	*e = append(*e, epochStart{epoch, start})
+}
+
+// withDamaged lets each epoch begin with the damaged batches that name it.
+func (e epochs) withDamaged(damaged []segment.Damage) (result epochs) {
+	starts := slices.Clone(e)
+	for _, d := range damaged {
+		if d.Header != nil {
+			starts = append(starts, epochStart{d.Header.LeaderEpoch, d.From.Next})
+		}
+	}
+	slices.SortFunc(starts, func(a, b epochStart) int { return cmp.Compare(a.start, b.start) })
+	for _, s := range starts {
+		result.add(s.epoch, s.start)
+	}
+	return result
 }
 
 // cut drops the epochs that begin at or after end.

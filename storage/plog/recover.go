@@ -238,6 +238,13 @@ func (l *recoveringLog) replayOp(f *journal.Frame) error {
 	case journal.Truncate:
 		if arg < l.end.Load() {
 			c, err := l.planCut(arg)
+			if view, ok := l.find(arg); ok && errors.Is(err, ErrCorrupt) { // the truncation may have passed known damage
+				_, err = l.survey(&view, l.gen, func(int64) error { return nil })
+				if err == nil {
+					l.liveSegment(&view).Suspect = true
+					c, err = l.planCut(arg)
+				}
+			}
 			if errors.Is(err, fs.ErrNotExist) {
 				err = corrupt(l.id, "a segment", "%v", err)
 			}
@@ -356,7 +363,7 @@ func (l *recoveringLog) segmentFor(x *extent, index uint64) (*segment.Segment, e
 // verify checks the batches in the directly written range x and, if they are valid, adds them to the log.
 func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) error {
 	extended := *seg
-	extended.End = x.To
+	extended.End, extended.Suspect, extended.Damaged = x.To, false, nil // a read error must not pass for a torn write
 	if err := extended.Check(r.s.segFiles); err != nil {
 		return err
 	}
@@ -383,6 +390,7 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 		seg.Suspect, extended.OnlyHoles = true, false
 		extended.Aborts = extended.Aborts || slices.ContainsFunc(damaged, func(d segment.Damage) bool { return damageOf(d).MayHaveMarkers() })
 		r.s.reportCorruption(l.id, l.damageError(seg, damaged...))
+		found = found.withDamaged(damaged)
 	case len(damaged) > 0:
 		return fmt.Errorf("%w: no batch at byte %d", segment.ErrCorrupt, damaged[0].From.Pos)
 	case m != x.To:
@@ -477,6 +485,7 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 		return nil
 	}
 	if l.appliedCycle == lastCycle {
+		r.s.lastCycleDirect.Store(r.s.lastCycleDirect.Load() || len(l.applied) > 0)
 		// The direct writes of the last commit cycle may be only in the page cache, if their sync failed.
 		// They count as durable from now on, so write and sync them again.
 		for _, a := range l.applied {
@@ -488,6 +497,9 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 	end := l.end.Load()
 	l.start.Store(min(l.start.Load(), end)) // a trim may have moved the start past batches that the crash lost
 	l.flushed.Store(end)
+	if len(l.epochs) > 0 && len(l.segs) > 0 && l.segs[0].Suspect { // damage may have hidden the log's first batches
+		l.epochs[0].start = min(l.epochs[0].start, max(l.start.Load(), l.segs[0].Base))
+	}
 	l.taken, l.staged = end, 0
 	l.markStale()
 	l.stateDirDirty = true // the previous process may have removed snapshots without a sync

@@ -54,6 +54,7 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 	}
 	if s.lastCycleDirect.Swap(false) { // otherwise recovery would take damage in that write for a torn write, however old it is
 		if err := s.requestCheckpoint(ctx, request{}); err != nil {
+			s.lastCycleDirect.Store(true)
 			s.opts.Logger.Warn("no checkpoint covers the last direct write yet", "error", err)
 		}
 	}

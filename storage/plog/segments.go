@@ -370,10 +370,16 @@ func (l *Log) planCut(to int64) (*cutPoint, error) {
 	if err := l.ensureIndex(c.seg); err != nil {
 		return nil, err
 	}
-	from, err := c.seg.Seek(l.s.segFiles, to)
+	seek := func() (segment.Mark, error) {
+		l.mu.Lock()
+		view := *c.seg // a survey may update the segment
+		l.mu.Unlock()
+		return view.Seek(l.s.segFiles, to)
+	}
+	from, err := seek()
 	if errors.Is(err, segment.ErrIndex) {
 		if err = l.reindex(c.seg); err == nil {
-			from, err = c.seg.Seek(l.s.segFiles, to)
+			from, err = seek()
 		}
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package segment
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -61,7 +62,9 @@ func (s *Segment) ReadInto(buf []byte, files *Files, from, limit int64, maxBytes
 		if d.From.Next <= from && from < d.To.Next {
 			return nil, from, fmt.Errorf("%w: the bytes from %d on are damaged", ErrCorrupt, d.From.Pos)
 		} else if from < d.From.Next {
-			limit = min(limit, d.From.Next)
+			before := *s
+			before.End, before.Damaged = d.From, slices.DeleteFunc(slices.Clone(s.Damaged), func(x Damage) bool { return x.From.Pos >= d.From.Pos })
+			return before.ReadInto(buf, files, from, limit, maxBytes)
 		}
 	}
 	m, err := s.Seek(files, from)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"syscall"
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -19,7 +20,7 @@ type Damage struct {
 }
 
 // Survey is like Walk, but continues after damage, and returns it. fn may return ErrCorrupt to reject a batch.
-// A missing or short file counts as damaged.
+// A missing or short file counts as damaged. So do pages that the disk cannot read, if an earlier read has failed too.
 func (s *Segment) Survey(files *Files, from Mark, fn func(at Mark, h *record.Header, batch []byte) error) ([]Damage, error) {
 	f, err := files.Get(s.Name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -28,7 +29,7 @@ func (s *Segment) Survey(files *Files, from Mark, fn func(at Mark, h *record.Hea
 		return nil, err
 	}
 	defer f.Release()
-	v := surveyor{s: s, f: padded{f}}
+	v := surveyor{s: s, f: padded{f, s.Suspect || len(s.Damaged) > 0}}
 	var list []Damage
 	for {
 		last, lastBase := from, from.Next
@@ -71,18 +72,31 @@ func (s *Segment) ReadDamaged(files *Files, d Damage, limit int64) ([]byte, erro
 		return nil, err
 	}
 	defer f.Release()
-	return b, readFull(padded{f}, b, d.From.Pos)
+	return b, readFull(padded{f, true}, b, d.From.Pos)
 }
 
-// padded reads zeros after the end of a file.
-type padded struct{ f io.ReaderAt }
+// padded reads zeros after the end of a file, and if skipsErrors is set, in place of the pages that the disk cannot read.
+type padded struct {
+	f           io.ReaderAt
+	skipsErrors bool
+}
 
 func (p padded) ReadAt(b []byte, at int64) (int, error) {
 	n, err := p.f.ReadAt(b, at)
-	if !errors.Is(err, io.EOF) {
+	switch page := min(len(b), int(PageBytes-at%PageBytes)); {
+	case errors.Is(err, io.EOF):
+		clear(b[n:])
+	case !p.skipsErrors || !errors.Is(err, syscall.EIO):
 		return n, err
+	case page == len(b):
+		clear(b)
+	default:
+		for n = 0; n < len(b); n, page = n+page, min(len(b)-n-page, PageBytes) {
+			if _, err := p.ReadAt(b[n:n+page], at+int64(n)); err != nil {
+				return n, err
+			}
+		}
 	}
-	clear(b[n:])
 	return len(b), nil
 }
 

@@ -94,7 +94,7 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 				return
 			}
 		}
-		if j.backup == nil || j.backupErr != nil || want.From == want.To {
+		if j.backup == nil || j.backupErr != nil {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, backupTimeout)
@@ -111,6 +111,7 @@ func (j *job) copies(ctx context.Context, want span) iter.Seq[Copy] {
 
 // copyOf reads a log of this node.
 func copyOf(log *plog.Log, from int64) (c Copy) {
+	truncations := log.Revision().Truncations
 	batches, err := log.Read(from, log.EndOffset(), copyBytes)
 	list, suspect := log.Damage()
 	c = Copy{Batches: slices.Clone(batches), Compacted: log.CompactedOffset(), Purged: log.PurgedOffset()}
@@ -119,6 +120,9 @@ func copyOf(log *plog.Log, from int64) (c Copy) {
 		record.Place(b, base, log.EpochAt(max(base, from)))
 		return nil
 	})
+	if log.Revision().Truncations != truncations { // the epochs may be those of other records
+		c.Batches = nil
+	}
 	c.Damaged = suspect || len(list) > 0 || errors.Is(err, plog.ErrCorrupt)
 	if errors.Is(err, plog.ErrTrimmed) {
 		c.Skip = log.StartOffset()

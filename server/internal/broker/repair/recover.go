@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/spec/loss"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -213,6 +215,15 @@ func (j *job) lostMarkers(ctx context.Context, list []incomplete) (map[int64][]r
 	if !slices.ContainsFunc(list, incomplete.MayHaveMarkers) {
 		return nil, nil
 	}
+	// An open replica has seen every marker. It is asked first, so that the scan finds the markers of all other transactions.
+	var open []partition.OpenTransaction
+	if r := j.part.Replica(); r != nil {
+		var err error
+		open, err = r.OpenTransactions(math.MaxInt)
+		if err != nil {
+			return nil, err
+		}
+	}
 	t := newTransactions()
 	visit := func(batch []byte) error { t.add(batch); return nil }
 	at := j.log.StartOffset()
@@ -238,11 +249,8 @@ func (j *job) lostMarkers(ctx context.Context, list []incomplete) (map[int64][]r
 		}
 		at = max(at, d.To)
 	}
-	if r := j.part.Replica(); r != nil { // it has seen every marker, so it knows which transactions are still open
-		open, _ := r.OpenTransactions(len(t.open))
-		for _, o := range open {
-			t.stillOpen(o.ProducerID, o.First)
-		}
+	for _, o := range open {
+		t.stillOpen(o.ProducerID, o.First)
 	}
 	return t.markers()
 }

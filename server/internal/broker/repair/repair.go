@@ -201,8 +201,8 @@ type job struct {
 }
 
 func (j *job) run(ctx context.Context, action action) (Plan, error) {
-	if err := j.log.Survey(ctx); err != nil {
-		return Plan{}, errors.Join(err, j.replaceIfRedundant(ctx))
+	if err := j.log.Survey(ctx, action != onlyRepair); err != nil {
+		return Plan{}, err
 	}
 	list, _ := j.log.Damage()
 	var patches []plog.Patch
@@ -224,7 +224,7 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 		}})
 	}
 	if err := j.log.Repair(ctx, patches); err != nil {
-		return Plan{}, errors.Join(err, j.replaceIfRedundant(ctx))
+		return Plan{}, err
 	}
 	for _, p := range patches {
 		j.o.Logger.Warn("damaged records were repaired from an intact copy", j.attributes(p.From, p.To)...)
@@ -243,17 +243,6 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 }
 
 var errReplacing = errors.New("no copy fits the damaged range, so the whole replica is copied again")
-
-// replaceIfRedundant replaces the whole replica after a failed repair, if another in-sync replica has no damage.
-func (j *job) replaceIfRedundant(ctx context.Context) error {
-	for range j.copies(ctx, span{j.log.EndOffset(), j.log.EndOffset()}) { // only the replicas' health matters
-	}
-	if ctx.Err() != nil || !j.hasHealthyReplica() {
-		return nil
-	}
-	j.replicas.Corrupt(j.id)
-	return errReplacing
-}
 
 func (j *job) hasHealthyReplica() bool {
 	for _, node := range j.part.State().ISR {
