@@ -1762,6 +1762,7 @@ paths:
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/LogAsOf'}
       responses:
         '200':
           description: The value, with the `Content-Type` that it was written with.
@@ -1810,6 +1811,7 @@ paths:
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/LogAsOf'}
       responses:
         '200':
           description: The key has a value. The `ETag` is the offset of its record.
@@ -5895,8 +5897,8 @@ components:
       name: If-None-Match
       in: header
       description: >-
-        On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has
-        no value. On an append, it follows the rules of `If-Match`.
+        On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore
+        or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
       schema: {type: string}
     IfMatch:
       name: If-Match

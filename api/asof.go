@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -55,7 +56,13 @@ func (s *Server) checkAsOf(ctx context.Context, topic string, p int32, next int6
 	if err != nil {
 		return nil // a new topic has no rewinds
 	}
-	return write.CheckAsOf(s.broker.TopicLimits(t).Takeovers, asOf, p, next, problem.CodeOffsetConflict)
+	err = write.CheckAsOf(s.broker.TopicLimits(t).Takeovers, asOf, p, next, problem.CodeOffsetConflict)
+	if rewound, ok := errors.AsType[*problem.Error](err); ok {
+		if offsets, err := s.broker.Offsets(ctx, topic, p); err == nil {
+			rewound.Members.CurrentOffset = &offsets.LogEnd
+		}
+	}
+	return err
 }
 
 // mayBeReplaced reports whether the client may know another record at this offset.

@@ -100,7 +100,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		if one.found { // otherwise it was overwritten and compacted since the lookup
 			setReadHeaders(w.Header())
 			w.Header()["Cache-Control"] = []string{"private, no-cache"}
-			if r.Header[request.IfNoneMatch] != nil && s.mayBeReplaced(r.Context(), t, p, at.Offset) { // the ETag is only an offset
+			if tags := r.Header.Get(request.IfNoneMatch); tags != "" && tags != "*" && s.mayBeReplaced(r.Context(), t, p, at.Offset) { // the ETag is only an offset
 				r = r.Clone(r.Context())
 				delete(r.Header, request.IfNoneMatch)
 			}

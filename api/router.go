@@ -44,7 +44,7 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)
 	}
-	if !opsPath(pattern) {
+	if !opsPath(pattern) && !rt.access.Public {
 		h = s.withAsOf(h)
 	}
 	signed := spec

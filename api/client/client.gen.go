@@ -5680,7 +5680,7 @@ type ProduceBatchParams struct {
 	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
 	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
@@ -5787,7 +5787,7 @@ type GetKeyParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -5799,6 +5799,9 @@ type GetKeyParams struct {
 	// - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of records written and the first 100 errors. Use it for more than a few million lines. Always applies to `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you should retry the request.
 	// - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
 	Prefer *Prefer `json:"Prefer,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 }
 
 // GetKeyParamsFormat defines parameters for GetKey.
@@ -5826,7 +5829,7 @@ type HeadKeyParams struct {
 	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
 	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -5838,6 +5841,9 @@ type HeadKeyParams struct {
 	// - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of records written and the first 100 errors. Use it for more than a few million lines. Always applies to `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you should retry the request.
 	// - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
 	Prefer *Prefer `json:"Prefer,omitempty"`
+
+	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
+	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 }
 
 // HeadKeyParamsFormat defines parameters for HeadKey.
@@ -5881,7 +5887,7 @@ type PutKeyParams struct {
 	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
 	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHeader A record header, as `Name=value` or `Name=:base64:`. Can be repeated. Order and case are preserved. A comma-separated list is split only if all its values use the `:base64:` form. If your client joins repeated headers, as `fetch` does, use that form or the `header` query parameter.
@@ -6065,7 +6071,7 @@ type ReadPartitionParams struct {
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
@@ -6174,7 +6180,7 @@ type ProduceToPartitionParams struct {
 	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
 	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
@@ -6203,7 +6209,7 @@ type GetRecordParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -6248,7 +6254,7 @@ type HeadRecordParams struct {
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
 	// LogHop Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503 `not_leader` instead of forwarding it again.
@@ -6472,7 +6478,7 @@ type ProduceRecordParams struct {
 	// LogAsOf When the client got the offset in `offset`, `expect_offset`, `expect_key_offset` or `If-Match`: the `Log-As-Of` of that response, or a time. If the partition was rewound below the offset since, a read continues at the first new record and reports that in `missed`, and a write returns 412.
 	LogAsOf *LogAsOf `json:"Log-As-Of,omitempty"`
 
-	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
+	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. For a key's value that was written after a restore or promotion, that needs `Log-As-Of`. On a write, `*` requires that the key has no value. On an append, it follows the rules of `If-Match`.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
@@ -13043,6 +13049,17 @@ func NewGetKeyRequest(server string, topic TopicName, key string, params *GetKey
 			req.Header.Set("Prefer", headerParam2)
 		}
 
+		if params.LogAsOf != nil {
+			var headerParam3 string
+
+			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("Log-As-Of", headerParam3)
+		}
+
 	}
 
 	return req, nil
@@ -13182,6 +13199,17 @@ func NewHeadKeyRequest(server string, topic TopicName, key string, params *HeadK
 			}
 
 			req.Header.Set("Prefer", headerParam2)
+		}
+
+		if params.LogAsOf != nil {
+			var headerParam3 string
+
+			headerParam3, err = runtime.StyleParamWithOptions("simple", false, "Log-As-Of", *params.LogAsOf, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
+			if err != nil {
+				return nil, err
+			}
+
+			req.Header.Set("Log-As-Of", headerParam3)
 		}
 
 	}

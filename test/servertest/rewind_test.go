@@ -153,10 +153,15 @@ func TestCursorsNoticeARestore(t *testing.T) {
 		"POST /v1/topics/t/records?key=k&expect_key_offset=4": "X: y", "POST /v1/topics/t/records?key=k&partition=0&expect_offset=5": "X: y",
 		"POST /v1/topics/t/records?key=k": `If-Match: "4"`, "PUT /v1/topics/t/keys/k": `If-Match: "4"`,
 	} {
-		wantProblem(t, call(t, n, request, "v", header, "Log-As-Of: 0"), http.StatusPreconditionFailed, "rewound to offset 2")
+		rejected := call(t, n, request, "v", header, "Log-As-Of: 0")
+		wantProblem(t, rejected, http.StatusPreconditionFailed, "rewound to offset 2")
+		if !strings.Contains(string(rejected.body), `"current_offset":`) {
+			t.Errorf("%s: %s", request, rejected.body)
+		}
 	}
 	wantProblem(t, call(t, n, "DELETE /v1/topics/t/keys/k", "", `If-Match: "4"`, "Log-As-Of: 0"), http.StatusPreconditionFailed, "rewound")
-	call(t, n, "POST /v1/topics/t/records?key=k&expect_key_offset=4", "f", now).want(t, http.StatusCreated)
+	call(t, n, "POST /v1/topics/t/records?key=k&expect_key_offset=4", "f", now, "Idempotency-Key: f").want(t, http.StatusCreated)
+	call(t, n, "POST /v1/topics/t/records?key=k&expect_key_offset=4", "f", "Log-As-Of: 0", "Idempotency-Key: f").want(t, http.StatusOK)
 	tag := func(n *Node, offset int) string {
 		return call(t, n, fmt.Sprint("GET /v1/topics/t/partitions/0/records/", offset), "").Header.Get("ETag")
 	}

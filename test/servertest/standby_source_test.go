@@ -49,7 +49,9 @@ func TestSwitchStopsNoWritesUntilEachPartitionIsBeingCopied(t *testing.T) {
 	silent.Store(true)
 	n.Restart()
 	beginPromotion(t, n, client.MirrorPromoteOptions{})
-	m := awaitMirror(t, n, "a blocker", func(m client.Mirror) bool { return strings.Contains(fmt.Sprint(m.Promotion.Blockers), "t/0 is being checked") })
+	m := awaitMirror(t, n, "a blocker", func(m client.Mirror) bool {
+		return strings.Contains(fmt.Sprint(m.Promotion.Blockers), "t/0 is being checked")
+	})
 	if m.Promotion.State != "running" {
 		t.Fatalf("%+v", m.Promotion)
 	}

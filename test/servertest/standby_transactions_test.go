@@ -232,7 +232,7 @@ func TestStandbyWaitsForTransactionsWhosePartitionsWereCompactedAway(t *testing.
 	pauseStandby(t, n)
 	openKafkaTransaction(t, source, "credits", "open")
 	transfer(t, source, "half")
-	commitWithID(t, source, "other", "later") // It replaces the record that lists the partitions of the last transaction.
+	commitWithID(t, source, "other", "later")                            // It replaces the record that lists the partitions of the last transaction.
 	wait.Until(t, "the compaction of the transaction log", func() bool { // It has two transactional ids and three requests.
 		return source.Node().Maintain(t.Context()) == nil && len(values(t, source, "__transaction_state", 0, "")) == 5
 	})

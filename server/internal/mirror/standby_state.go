@@ -251,7 +251,7 @@ func (s *standby) shortfalls(ctx context.Context, m *mirrors.Mirror, c *checkpoi
 			} else if stop.Reason != "" {
 				p.fault = "has stopped (" + stop.Reason + ")"
 			}
-			p.required = m.Promotion.Running() || c.committed[p.Partition] || c.anywhere && end >= 0
+			p.required = m.Promotion.Running() || c.committed[p.Partition] || c.anywhere && end >= 0 && (p.fault == "" || !c.decided)
 			if p.fault != "" || p.have < end {
 				list = append(list, p)
 			}
