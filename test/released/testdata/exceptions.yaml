@@ -238,3 +238,7 @@
     - "server: Integrity: new exported name"
     - "server: KeyHash: new exported name"
     - "server: Losses: new exported name"
+
+- reason: The backup tool leaves out a delivery state that has lost a part to damage.
+  changes:
+    - "server/queue/staterecord: State.Intact: new exported name"
