@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -152,14 +153,16 @@ func (l *Log) segmentsWhere(selected func(*segment.Segment) bool) (views []segme
 
 // Survey finds the damaged ranges of the suspect segments. It repairs those that need no other copy: damage below the
 // log's start, in the header of a file, or in a field that record.Restore can restore.
-// If again is set, it also checks that known damage still exists.
-func (l *Log) Survey(ctx context.Context, again bool) error {
-	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool { return seg.Suspect || again && len(seg.Damaged) > 0 })
+// It also tries unreadable pages again, because their errors may have been temporary.
+func (l *Log) Survey(ctx context.Context) error {
+	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool {
+		return seg.Suspect || slices.ContainsFunc(seg.Damaged, func(d segment.Damage) bool { return d.Unreadable })
+	})
 	for i := range views {
 		damaged, err := l.survey(&views[i], gen, func(int64) error { return context.Cause(ctx) })
 		if err != nil {
 			return l.wrap("survey", err)
-		} else if damaged {
+		} else if damaged && views[i].Suspect {
 			l.scrubSoon.Store(true)
 		}
 	}

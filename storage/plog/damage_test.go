@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -52,7 +54,7 @@ func (k *damageKit) overwrite(at int, change func(b []byte)) {
 // survey returns the damage that remains after the log has restored what it can.
 func (k *damageKit) survey() []Damage {
 	_ = k.s.Scrub(k.t.Context()) // it reports the damage
-	if err := k.l.Survey(k.t.Context(), false); err != nil {
+	if err := k.l.Survey(k.t.Context()); err != nil {
 		k.t.Fatal(err)
 	}
 	list, _ := k.l.Damage()
@@ -256,14 +258,14 @@ func TestUnreadableSegmentIsReported(t *testing.T) {
 		if err := read(k); !errors.Is(err, syscall.EIO) || reports != 1 {
 			t.Errorf("%s: %v, with %d reports", name, err, reports)
 		}
-		err := k.l.Survey(t.Context(), false)
+		err := k.l.Survey(t.Context())
 		if list, _ := k.l.Damage(); err != nil || len(list) != 1 || list[0].From != 0 || list[0].To != 2 {
 			t.Errorf("%s: a lasting error has left %+v, %v", name, list, err)
 		}
 		k.add(rec(3, "", "c"))
 		k.checkpoint() // the index is completed without the unreadable pages
 		faults.Clear()
-		err = k.l.Survey(t.Context(), true)
+		err = k.l.Survey(t.Context())
 		if list, suspect := k.l.Damage(); err != nil || suspect || len(list) > 0 {
 			t.Errorf("%s: a temporary error has left %+v, %t, %v", name, list, suspect, err)
 		}
@@ -324,4 +326,49 @@ func TestTruncationAfterDamageIsReplayed(t *testing.T) {
 	k.crash(1, Config{})
 	k.repair(k.survey()...)
 	sameBatches(t, "repaired", readAll(t, k.l), k.batches[:3])
+}
+
+func TestRepairKeepsAFileWithUnreadablePages(t *testing.T) {
+	k := newDamageKit(t, 40, 1000)
+	k.checkpoint()
+	k.crash(1, Config{})
+	k.overwrite(segment.HeaderBytes+16, func(b []byte) { b[0]++ }) // the log can restore this batch by itself
+	k.s.Abort()
+	disk := &badPage{FS: k.fs}
+	k.openOver(disk, Config{})
+	disk.fails.Store(true)
+	if list := k.survey(); len(list) != 2 || list[1].To-list[1].From > 10 {
+		t.Fatalf("%+v", list)
+	}
+	disk.fails.Store(false)
+	if err := k.l.Survey(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	sameBatches(t, "after the outage", readAll(t, k.l), k.batches)
+}
+
+// badPage cannot read the sixth page of a segment.
+type badPage struct {
+	vfs.FS
+	fails atomic.Bool
+}
+
+type badPageFile struct {
+	vfs.File
+	disk *badPage
+}
+
+func (d *badPage) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	if err == nil && path.Ext(name) == ".seg" {
+		f = badPageFile{f, d}
+	}
+	return f, err
+}
+
+func (f badPageFile) ReadAt(b []byte, at int64) (int, error) {
+	if f.disk.fails.Load() && at < 6*segment.PageBytes && at+int64(len(b)) > 5*segment.PageBytes {
+		return 0, syscall.EIO
+	}
+	return f.File.ReadAt(b, at)
 }

@@ -36,7 +36,7 @@ func (e *epochs) add(epoch int32, start int64) {
 func (e epochs) withDamaged(damaged []segment.Damage) (result epochs) {
 	starts := slices.Clone(e)
 	for _, d := range damaged {
-		if d.Header != nil {
+		if next := e.at(d.To.Next); d.Header != nil && (next < 0 || d.Header.LeaderEpoch <= next) { // the header may be wrong
 			starts = append(starts, epochStart{d.Header.LeaderEpoch, d.From.Next})
 		}
 	}

@@ -497,7 +497,7 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 	end := l.end.Load()
 	l.start.Store(min(l.start.Load(), end)) // a trim may have moved the start past batches that the crash lost
 	l.flushed.Store(end)
-	if len(l.epochs) > 0 && len(l.segs) > 0 && l.segs[0].Suspect { // damage may have hidden the log's first batches
+	if len(l.epochs) > 0 && l.epochs[0].epoch == 0 && len(l.segs) > 0 && l.segs[0].Suspect { // damage may have hidden the log's first batches
 		l.epochs[0].start = min(l.epochs[0].start, max(l.start.Load(), l.segs[0].Base))
 	}
 	l.taken, l.staged = end, 0

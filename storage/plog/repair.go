@@ -29,7 +29,9 @@ func (l *Log) Repair(ctx context.Context, patches []Patch) error {
 	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool { return len(seg.Damaged) > 0 })
 	for i := range views {
 		fills, err := l.fillsFor(&views[i], patches)
-		if err == nil && len(fills) > 0 {
+		// A copy would lose what the disk may still have in an unreadable range.
+		keepsFile := slices.ContainsFunc(views[i].Damaged, func(d segment.Damage) bool { return d.Unreadable && fills[d.From.Pos] == nil })
+		if err == nil && len(fills) > 0 && !keepsFile {
 			err = l.repairSegment(ctx, &views[i], gen, fills)
 		}
 		if err != nil && !l.viewInvalid(&views[i], gen) {
@@ -46,6 +48,7 @@ func (l *Log) fillsFor(view *segment.Segment, patches []Patch) (map[int64]Fill, 
 		from, to := d.From.Next, d.To.Next
 		b, err := view.ReadDamaged(l.s.segFiles, d, maxDamagedBytes)
 		if err != nil {
+			l.noteUnreadable(view, err)
 			return nil, err
 		}
 		i := slices.IndexFunc(patches, func(p Patch) bool { return p.From == from && p.To == to })
@@ -160,6 +163,7 @@ func (w *repair) copySegment(ctx context.Context, old *segment.Segment, fills ma
 		_, err := part.Walk(l.s.segFiles, from, func(_ segment.Mark, _ *record.Header, batch []byte) error {
 			return errors.Join(context.Cause(ctx), w.copyBatch(batch))
 		})
+		l.noteUnreadable(old, err)
 		return l.suspect(old, err)
 	}
 	at := segment.Start(old.Base)

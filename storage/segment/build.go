@@ -26,7 +26,7 @@ func (s *Segment) Build(files *Files, name string, end int64) (Index, error) {
 		return x, err
 	}
 	defer f.Release()
-	_, err = Walk(padded{f, true}, from, end, s.Sparse, func(at Mark, _ *record.Header, _ []byte) error {
+	_, err = Walk(padded{f, func(int64) bool { return true }}, from, end, s.Sparse, func(at Mark, _ *record.Header, _ []byte) error {
 		return s.note(files, &x, at)
 	})
 	if errors.Is(err, ErrCorrupt) {

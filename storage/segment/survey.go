@@ -17,19 +17,23 @@ type Damage struct {
 	From, To Mark
 	// Header is set if the bytes begin with a header that states their size, so that they were one batch.
 	Header *record.Header
+	// Unreadable is set if the disk could not read some of the bytes. They may still be intact.
+	Unreadable bool
 }
 
 // Survey is like Walk, but continues after damage, and returns it. fn may return ErrCorrupt to reject a batch.
 // A missing or short file counts as damaged. So do pages that the disk cannot read, if an earlier read has failed too.
 func (s *Segment) Survey(files *Files, from Mark, fn func(at Mark, h *record.Header, batch []byte) error) ([]Damage, error) {
+	failedBefore := s.Suspect || len(s.Damaged) > 0
 	f, err := files.Get(s.Name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return []Damage{{From: from, To: s.End}}, nil
+	if unreadable := failedBefore && errors.Is(err, syscall.EIO); unreadable || errors.Is(err, fs.ErrNotExist) {
+		return []Damage{{From: from, To: s.End, Unreadable: unreadable}}, nil
 	} else if err != nil {
 		return nil, err
 	}
 	defer f.Release()
-	v := surveyor{s: s, f: padded{f, s.Suspect || len(s.Damaged) > 0}}
+	pages := map[int64]bool{} // that were unreadable
+	v := surveyor{s: s, f: padded{f, func(page int64) bool { pages[page] = true; return failedBefore }}}
 	var list []Damage
 	for {
 		last, lastBase := from, from.Next
@@ -55,6 +59,9 @@ func (s *Segment) Survey(files *Files, from Mark, fn func(at Mark, h *record.Hea
 		if h, err := record.ParseHeader(v.header(d.From.Pos)); err == nil && int64(h.Size()) == d.To.Pos-d.From.Pos {
 			d.Header = &h
 		}
+		for page := d.From.Pos / PageBytes; page*PageBytes < d.To.Pos; page++ {
+			d.Unreadable = d.Unreadable || pages[page]
+		}
 		if v.err != nil {
 			return nil, v.err
 		}
@@ -66,19 +73,19 @@ func (s *Segment) Survey(files *Files, from Mark, fn func(at Mark, h *record.Hea
 func (s *Segment) ReadDamaged(files *Files, d Damage, limit int64) ([]byte, error) {
 	b := make([]byte, min(d.To.Pos-d.From.Pos, limit))
 	f, err := files.Get(s.Name)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || d.Unreadable && errors.Is(err, syscall.EIO) {
 		return b, nil
 	} else if err != nil {
 		return nil, err
 	}
 	defer f.Release()
-	return b, readFull(padded{f, true}, b, d.From.Pos)
+	return b, readFull(padded{f, func(int64) bool { return d.Unreadable }}, b, d.From.Pos)
 }
 
-// padded reads zeros after the end of a file, and if skipsErrors is set, in place of the pages that the disk cannot read.
+// padded reads zeros after the end of a file, and in place of each page that the disk cannot read if skips allows that.
 type padded struct {
-	f           io.ReaderAt
-	skipsErrors bool
+	f     io.ReaderAt
+	skips func(page int64) bool
 }
 
 func (p padded) ReadAt(b []byte, at int64) (int, error) {
@@ -86,7 +93,7 @@ func (p padded) ReadAt(b []byte, at int64) (int, error) {
 	switch page := min(len(b), int(PageBytes-at%PageBytes)); {
 	case errors.Is(err, io.EOF):
 		clear(b[n:])
-	case !p.skipsErrors || !errors.Is(err, syscall.EIO):
+	case !errors.Is(err, syscall.EIO), page == len(b) && !p.skips(at/PageBytes):
 		return n, err
 	case page == len(b):
 		clear(b)

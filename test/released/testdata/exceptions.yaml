@@ -182,6 +182,7 @@
     - "storage/segment: Damage.From: new exported name"
     - "storage/segment: Damage.Header: new exported name"
     - "storage/segment: Damage.To: new exported name"
+    - "storage/segment: Damage.Unreadable: new exported name"
     - "storage/segment: Damage: new exported name"
     - "storage/segment: Segment.Damaged: new exported name"
     - "storage/segment: Segment.DropCache: new exported name"

@@ -10,6 +10,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -201,7 +202,7 @@ type job struct {
 }
 
 func (j *job) run(ctx context.Context, action action) (Plan, error) {
-	if err := j.log.Survey(ctx, action != onlyRepair); err != nil {
+	if err := j.log.Survey(ctx); err != nil {
 		return Plan{}, err
 	}
 	list, _ := j.log.Damage()
@@ -226,8 +227,11 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 	if err := j.log.Repair(ctx, patches); err != nil {
 		return Plan{}, err
 	}
+	left, _ := j.log.Damage()
 	for _, p := range patches {
-		j.o.Logger.Warn("damaged records were repaired from an intact copy", j.attributes(p.From, p.To)...)
+		if !slices.ContainsFunc(left, func(d plog.Damage) bool { return d.From == p.From }) {
+			j.o.Logger.Warn("damaged records were repaired from an intact copy", j.attributes(p.From, p.To)...)
+		}
 	}
 	if len(unrepaired) == 0 {
 		return Plan{}, nil
