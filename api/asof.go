@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
@@ -43,6 +45,13 @@ func asOfIn(ctx context.Context) int64 {
 func (s *Server) setAsOf(h http.Header, known int64) {
 	if id := max(known, s.latestRewind()); id != 0 {
 		h[logAsOf] = []string{itoa(id)}
+	}
+}
+
+// renewAsOf follows a wait, during which the read's positions may have followed a rewind.
+func renewAsOf(h http.Header, reader *read.Reader) {
+	if sent, _ := strconv.ParseInt(h.Get(logAsOf), 10, 64); reader.AsOf() > sent { // without the header, it is 0
+		h[logAsOf] = []string{itoa(reader.AsOf())}
 	}
 }
 

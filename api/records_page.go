@@ -58,7 +58,7 @@ func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams
 	if err := reader.ReadPage(r.Context(), pg); err != nil && !pg.hasRecords {
 		return err
 	}
-	s.setAsOf(w.Header(), reader.AsOf()) // the wait may have spanned a rewind
+	renewAsOf(w.Header(), reader)
 	b := pg.appendPositions(append(pg.out.Buf.B, "],"...), allPositions)
 	if p.Scope == read.OnePartition {
 		b = append(reader.AppendCursor(append(b, `,"cursor":"`...)), '"')

@@ -38,7 +38,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	defer out.Release()
 	h["Log-Start-Offset"] = []string{itoa(reader.Position(0).Offsets.LogStart)}
 	h["Log-High-Watermark"] = []string{itoa(reader.Position(0).Offsets.HighWatermark)}
-	s.setAsOf(h, reader.AsOf()) // the wait may have spanned a rewind
+	renewAsOf(h, reader)
 	h["Trailer"] = []string{"Log-Next-Offset"}
 	rn.addMissedHeaders(h, reader.TakeGaps(), false)
 	for delay := time.Duration(0); ; {

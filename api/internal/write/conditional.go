@@ -114,15 +114,18 @@ func (w *Writer) appendAtOffset(ctx context.Context, s *Single) (a partition.App
 
 func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error) {
 	rewound, stale := errors.AsType[*problem.Error](s.checkAsOf())
-	attempt := s.RecordAppend
+	attempt := s
+	if stale {
+		attempt = new(*s)
+	}
 	if stale && attempt.Cond.Key.Check != partition.KeyAny { // the leader still recognizes a retry, and names the key's offset
 		attempt.Cond.Key.Offset = server.MaxOffset
 	} else if stale {
 		attempt.Cond.IfKeyOffset = server.MaxOffset
 	}
 	s.Account.Charge(auth.ProducerByteRate, s.Cost)
-	pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, attempt)
-	a, _, err := w.Wait(ctx, s, pending, err)
+	pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, attempt.RecordAppend)
+	a, _, err := w.Wait(ctx, attempt, pending, err)
 	if failed, ok := errors.AsType[*partition.KeyPreconditionError](err); ok && stale {
 		rewound.Members.CurrentOffset = &failed.Current
 		return a, rewound
