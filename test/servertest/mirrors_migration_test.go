@@ -239,6 +239,8 @@ func TestPlannedPromotionUndoesOnlyTheFenceOfTheSource(t *testing.T) {
 	admin := "Authorization: " + source.Administrator()
 	set(shop, former)
 	set(shop)
+	revoked := time.Now().UnixMilli() // only a record with a later timestamp counts as written after the revocation
+	wait.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > revoked })
 	call(t, source, "POST /v1/topics/t/records", "x", admin).want(t, http.StatusCreated)
 	set(fence)
 	call(t, source, "POST /v1/topics/other-team/records", "x", admin).want(t, http.StatusCreated)
