@@ -108,7 +108,7 @@ func (m *member) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, missed := range page.Missed {
+		for _, missed := range page.Notices {
 			printWarnings(m.r.streams, missed.Error())
 		}
 		if commits {

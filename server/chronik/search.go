@@ -124,7 +124,7 @@ func (s *searcher) line(l *client.Line) error {
 			s.r.sink.progress.clear()
 			printWarnings(s.r.streams, printable(mismatch))
 		}
-		for _, missed := range *cmp.Or(place.Missed, &[]client.Missed{}) {
+		for _, missed := range *cmp.Or(place.Notices, &[]client.Notice{}) {
 			missed.Topic = cmp.Or(missed.Topic, s.r.cmd.Topics[0])
 			if missed.RewoundFrom != 0 { // new records have the offsets of printed ones
 				s.printed[missed.TopicPartition] = missed.Offset

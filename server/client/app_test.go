@@ -373,7 +373,7 @@ func TestConsumerReportsDeletedRecords(t *testing.T) {
 	check(t, topic.app.Group(topic.name).Consume(ctx, ConsumeOptions{Topics: []string{topic.name}, Session: minSession}, nil))
 	offsets, err := c.GroupOffsets(t.Context(), topic.name)
 	check(t, err)
-	if len(missed) != 1 || missed[0] != (Missed{TopicPartition: TopicPartition{topic.name, 0}, Offset: 1, LogStartOffset: 3}) || offsets[0].Offset != 3 {
+	if len(missed) != 1 || missed[0] != (Missed{TopicPartition{topic.name, 0}, 1, 3}) || offsets[0].Offset != 3 {
 		t.Errorf("reported %+v, and committed %+v", missed, offsets)
 	}
 }

@@ -41,7 +41,7 @@ type Fetched struct {
 	Next, HighWatermark, LogStart int64
 	// AsOf is for the next request. Rewind is nil unless the fetch has moved back to Rewind.Offset.
 	AsOf   int64
-	Rewind *Missed
+	Rewind *Notice
 }
 
 // Fetch reads from one partition.
@@ -80,7 +80,7 @@ func (c *Client) Fetch(ctx context.Context, f FetchRequest) (Fetched, error) {
 		LogStart:      headerOffset(resp.Header, "Log-Start-Offset", 0),
 		AsOf:          headerOffset(resp.Header, asOf, 1), // 1 is before every rewind
 	}
-	var missed Missed
+	var missed Notice
 	if json.Unmarshal([]byte(resp.Header.Get("Log-Missed")), &missed) == nil && missed.RewoundFrom != 0 {
 		missed.Topic = f.Topic
 		got.Rewind, f.Offset = &missed, missed.Offset

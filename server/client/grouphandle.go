@@ -61,8 +61,8 @@ func (g *GroupHandle) Consume(ctx context.Context, o ConsumeOptions, handle func
 	defer cancel()
 	for ctx.Err() == nil {
 		page, err := c.member.Poll(polling, int64(o.Limit), min(pollInterval, o.Session/3))
-		for _, missed := range page.Missed { // also after a stop, because Leave may commit them
-			c.report(missed)
+		for _, n := range page.Notices { // also after a stop, because Leave may commit them
+			c.report(n.reported())
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -139,29 +139,20 @@ type GroupPage struct {
 	// Missed is returned again until Ack is committed, or MissedAck if there are no records.
 	Missed    []Missed `json:"missed,omitempty"`
 	MissedAck string   `json:"missed_ack,omitempty"`
+	// Notices has the elements of Missed with their causes.
+	Notices []Notice `json:"-"`
 }
 
-// Missed is a range of offsets that was deleted or lost to damage before it was read, or the notice of a rewind.
+// Missed is a range of offsets that was deleted or lost to damage before it was read. It is empty after a rewind; see [Notice].
 // [GroupHandle.Consume], [TopicHandle.Read] and [TopicHandle.Follow] pass it to [AppOptions.OnError]: use [errors.As].
 type Missed struct {
 	TopicPartition
 	Offset         int64 `json:"offset"`           // the first missing offset
 	LogStartOffset int64 `json:"log_start_offset"` // where the read continues
-	// RewoundFrom is not 0 if a recovery or a restore has lost the records from Offset up to it, which were already read.
-	// New records have their offsets, and the read continues at the first of them.
-	RewoundFrom int64 `json:"rewound_from,omitempty"`
-	Damaged     bool  `json:"damaged,omitempty"` // the records were lost to damage
 }
 
 // Error describes the range.
 func (m Missed) Error() string {
-	if m.Damaged {
-		return fmt.Sprintf("offsets %d to %d of %s/%d were lost to damage", m.Offset, m.LogStartOffset-1, m.Topic, m.Partition)
-	}
-	if m.RewoundFrom != 0 {
-		return fmt.Sprintf("%s/%d was rewound: offsets %d to %d were lost after they were read, and new records get them",
-			m.Topic, m.Partition, m.Offset, m.RewoundFrom-1)
-	}
 	return fmt.Sprintf("offsets %d to %d of %s/%d were deleted before they were read", m.Offset, m.LogStartOffset-1, m.Topic, m.Partition)
 }
 
@@ -174,7 +165,16 @@ func NewMember() string {
 func (c *Client) Poll(ctx context.Context, group string, p Poll) (GroupPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(p.WaitMs)*time.Millisecond+time.Minute)
 	defer cancel()
-	return callFor[GroupPage](ctx, c, http.MethodPost, Path("groups", group, "poll"), p)
+	type response struct {
+		GroupPage
+		Missed []Notice `json:"missed"`
+	}
+	res, err := callFor[response](ctx, c, http.MethodPost, Path("groups", group, "poll"), p)
+	page := res.GroupPage
+	for _, n := range res.Missed {
+		page.Missed, page.Notices = append(page.Missed, n.Missed), append(page.Notices, n)
+	}
+	return page, err
 }
 
 // GroupRecord is a record as a poll gives it.

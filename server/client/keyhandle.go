@@ -162,7 +162,7 @@ type missedKey struct{}
 // reportLost tells OnError once about each range whose loss may have hidden newer records of the topic's keys.
 func (t *TopicHandle) reportLost(lines []string) {
 	for _, line := range lines {
-		missed := Missed{TopicPartition: TopicPartition{Topic: t.name}}
+		missed := Notice{Missed: Missed{TopicPartition: TopicPartition{Topic: t.name}}}
 		if json.Unmarshal([]byte(line), &missed) != nil {
 			continue
 		}

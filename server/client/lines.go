@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -28,6 +29,8 @@ type Place struct {
 	// Missed is nil unless records were deleted before the read reached them. Only a read of several topics sets their
 	// Topic. The pointer keeps Place comparable.
 	Missed *[]Missed `json:"missed,omitempty"`
+	// Notices has the elements of Missed with their causes.
+	Notices *[]Notice `json:"-"`
 }
 
 // Searched is what a search has looked at.
@@ -74,6 +77,11 @@ func (c *Client) Lines(
 		}
 		if l.Error != nil {
 			return l.Error
+		}
+		if place := cmp.Or(l.Heartbeat, l.End); place != nil && place.Missed != nil {
+			var causes struct{ Heartbeat, End struct{ Missed []Notice } }
+			_ = json.Unmarshal(lines.Bytes(), &causes) // the line was parsed above
+			place.Notices = new(append(causes.Heartbeat.Missed, causes.End.Missed...))
 		}
 		if err := each(&l); err != nil || l.End != nil {
 			return err

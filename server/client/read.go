@@ -97,7 +97,7 @@ type recordPage struct {
 	Cursor   string
 	More     bool
 	Search   Searched
-	Missed   []Missed
+	Missed   []Notice
 	Warnings []string
 }
 
@@ -143,7 +143,7 @@ func (r *reading) reportSkips(page *recordPage) {
 	}
 	for _, missed := range page.Missed {
 		missed.Topic = name
-		report(missed)
+		report(missed.reported())
 	}
 	if len(page.Warnings) > 0 && !r.warned {
 		r.warned = true

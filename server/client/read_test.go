@@ -42,9 +42,7 @@ func TestReadsReportWhatPagesSkip(t *testing.T) {
 				break
 			}
 		}
-		isGap := func(err error) bool {
-			return errors.Is(err, Missed{TopicPartition: TopicPartition{"t", 2}, Offset: 3, LogStartOffset: 5})
-		}
+		isGap := func(err error) bool { return errors.Is(err, Missed{TopicPartition{"t", 2}, 3, 5}) }
 		if len(reported) != 2 || reported[0].Error() != "reading topic t: may skip" || !slices.ContainsFunc(reported, isGap) {
 			t.Errorf("%s reported %q, want the warning once, and the missed range", name, reported)
 		}

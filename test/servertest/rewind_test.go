@@ -26,7 +26,7 @@ import (
 // rewindPage is a page or a poll.
 type rewindPage struct {
 	readPage
-	Missed              []client.Missed
+	Missed              []client.Notice
 	Cursor, Member, Ack string
 	MissedAck           string `json:"missed_ack"`
 	Assignment          []client.TopicPartition

@@ -31,6 +31,7 @@ go:
     Client.MoveController: ControllerMove
     Client.Offsets Client.OffsetForTime Client.LeaderEpoch: Offsets
     Client.Partitions: PartitionList
+    GroupPage Client.Poll: GroupPage
     Client.PurgeQueue: QueuePurged
     Client.PurgeQueue#2: QueuePurge
     Client.RedriveJobs Client.RedriveWhere: QueueRedrive
@@ -127,13 +128,15 @@ go:
       names: BatchRecord.key_schema_error,key_schema_id,offset,schema_error,schema_id,topic
     - reason: Record has the decoded key, or the reason why it has not. GroupRecord has the id.
       names: GroupRecord.key_schema_id QueueRecord.key_schema_id
+    - reason: Released programs write Missed without field names, so it cannot get more fields. Notice has these.
+      names: Missed.damaged,rewound_from
   foreign:
     - reason: The client collects these from several nodes, and the command prints them.
       names: ClusterSecurity NodeError Refusal.node
     - reason: Only the files of a backup have it.
       names: GroupOffset.mirrored
     - reason: openapi.yaml describes the lines of a stream only in prose. Line embeds GroupRecord, which is checked.
-      names: Line Place
+      names: Line Place Client.Lines Client.Lines#2
     - reason: It is the response of one operation, whose schema has no name.
       names: Client.beginRestore
     - reason: The request embeds ClusterBackup, and leaves these empty.
