@@ -153,10 +153,10 @@ func (l *Log) segmentsWhere(selected func(*segment.Segment) bool) (views []segme
 
 // Survey finds the damaged ranges of the suspect segments. It repairs those that need no other copy: damage below the
 // log's start, in the header of a file, or in a field that record.Restore can restore.
-// It also tries unreadable pages again, because their errors may have been temporary.
-func (l *Log) Survey(ctx context.Context) error {
+// It tries unreadable pages again, because their errors may have been temporary. If again is set, it checks all known damage.
+func (l *Log) Survey(ctx context.Context, again bool) error {
 	views, gen := l.segmentsWhere(func(seg *segment.Segment) bool {
-		return seg.Suspect || slices.ContainsFunc(seg.Damaged, func(d segment.Damage) bool { return d.Unreadable })
+		return seg.Suspect || slices.ContainsFunc(seg.Damaged, func(d segment.Damage) bool { return again || d.Unreadable })
 	})
 	for i := range views {
 		damaged, err := l.survey(&views[i], gen, func(int64) error { return context.Cause(ctx) })

@@ -54,7 +54,7 @@ func (k *damageKit) overwrite(at int, change func(b []byte)) {
 // survey returns the damage that remains after the log has restored what it can.
 func (k *damageKit) survey() []Damage {
 	_ = k.s.Scrub(k.t.Context()) // it reports the damage
-	if err := k.l.Survey(k.t.Context()); err != nil {
+	if err := k.l.Survey(k.t.Context(), false); err != nil {
 		k.t.Fatal(err)
 	}
 	list, _ := k.l.Damage()
@@ -258,14 +258,14 @@ func TestUnreadableSegmentIsReported(t *testing.T) {
 		if err := read(k); !errors.Is(err, syscall.EIO) || reports != 1 {
 			t.Errorf("%s: %v, with %d reports", name, err, reports)
 		}
-		err := k.l.Survey(t.Context())
+		err := k.l.Survey(t.Context(), false)
 		if list, _ := k.l.Damage(); err != nil || len(list) != 1 || list[0].From != 0 || list[0].To != 2 {
 			t.Errorf("%s: a lasting error has left %+v, %v", name, list, err)
 		}
 		k.add(rec(3, "", "c"))
 		k.checkpoint() // the index is completed without the unreadable pages
 		faults.Clear()
-		err = k.l.Survey(t.Context())
+		err = k.l.Survey(t.Context(), false)
 		if list, suspect := k.l.Damage(); err != nil || suspect || len(list) > 0 {
 			t.Errorf("%s: a temporary error has left %+v, %t, %v", name, list, suspect, err)
 		}
@@ -341,7 +341,7 @@ func TestRepairKeepsAFileWithUnreadablePages(t *testing.T) {
 		t.Fatalf("%+v", list)
 	}
 	disk.fails.Store(false)
-	if err := k.l.Survey(t.Context()); err != nil {
+	if err := k.l.Survey(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 	sameBatches(t, "after the outage", readAll(t, k.l), k.batches)

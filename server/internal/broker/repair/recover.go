@@ -162,7 +162,7 @@ func (j *job) setAside(ctx context.Context, list []incomplete, markers map[int64
 			})
 		}})
 	}
-	if err := j.log.Repair(ctx, patches); err != nil {
+	if err := j.apply(ctx, patches); err != nil {
 		return err
 	}
 	for _, l := range plan.Lost {

@@ -199,10 +199,11 @@ type job struct {
 	healthy     map[domain.NodeID]bool // whether a replica that has responded knows of no damage in its log
 	pending     bool                   // a replica has responded with Copy.Pending
 	backupErr   error
+	deferred    []plog.Patch
 }
 
 func (j *job) run(ctx context.Context, action action) (Plan, error) {
-	if err := j.log.Survey(ctx); err != nil {
+	if err := j.log.Survey(ctx, action != onlyRepair); err != nil {
 		return Plan{}, err
 	}
 	list, _ := j.log.Damage()
@@ -224,14 +225,8 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 			return j.gather(ctx, d, add, func(span) error { return errors.New("an intact copy is no longer available") })
 		}})
 	}
-	if err := j.log.Repair(ctx, patches); err != nil {
+	if err := j.apply(ctx, patches); err != nil {
 		return Plan{}, err
-	}
-	left, _ := j.log.Damage()
-	for _, p := range patches {
-		if !slices.ContainsFunc(left, func(d plog.Damage) bool { return d.From == p.From }) {
-			j.o.Logger.Warn("damaged records were repaired from an intact copy", j.attributes(p.From, p.To)...)
-		}
 	}
 	if len(unrepaired) == 0 {
 		return Plan{}, nil
@@ -244,6 +239,24 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 		return Plan{}, j.backupErr
 	}
 	return j.giveUp(ctx, unrepaired, action)
+}
+
+// apply repairs the log with the patches, and with the earlier patches that the log has deferred.
+// A log replaces a segment only when it has a patch for each of the segment's unreadable ranges.
+func (j *job) apply(ctx context.Context, patches []plog.Patch) error {
+	patches, j.deferred = slices.Concat(j.deferred, patches), nil
+	if err := j.log.Repair(ctx, patches); err != nil {
+		return err
+	}
+	left, _ := j.log.Damage()
+	for _, p := range patches {
+		if slices.ContainsFunc(left, func(d plog.Damage) bool { return d.From == p.From }) {
+			j.deferred = append(j.deferred, p)
+		} else if !p.Keep {
+			j.o.Logger.Warn("damaged records were repaired from an intact copy", j.attributes(p.From, p.To)...)
+		}
+	}
+	return nil
 }
 
 var errReplacing = errors.New("no copy fits the damaged range, so the whole replica is copied again")

@@ -1,0 +1,109 @@
+package servertest
+
+import (
+	"bytes"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/storage/segment"
+	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/s3test"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// badPages is a disk that cannot read the pages of the listed files that are filled with '#'.
+type badPages struct {
+	vfs.FS
+	files atomic.Pointer[[]string]
+}
+
+type badPagesFile struct {
+	vfs.File
+	disk *badPages
+	name string
+}
+
+func (d *badPages) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	if err != nil || filepath.Ext(name) != ".seg" {
+		return f, err
+	}
+	return badPagesFile{f, d, name}, nil
+}
+
+func (f badPagesFile) ReadAt(b []byte, at int64) (int, error) {
+	n, err := f.File.ReadAt(b, at)
+	files := f.disk.files.Load()
+	if files != nil && slices.Contains(*files, f.name) && bytes.Contains(b[:n], bytes.Repeat([]byte("#"), segment.PageBytes)) {
+		return 0, syscall.EIO
+	}
+	return n, err
+}
+
+func awaitDamagedRanges(t *testing.T, n *Node, count int) {
+	t.Helper()
+	wait.Until(t, "the status names the damage", func() bool {
+		call(t, n, "GET /v1/topics/orders/partitions/0/records?offset=0", "")
+		s, _ := checked(t, n).Cluster(t.Context())
+		return len(s.Damage) == count
+	})
+}
+
+func TestRecoveryAlsoRepairsAnUnreadableRangeThatHasACopy(t *testing.T) {
+	parallel(t)
+	disk, store := &badPages{FS: vfs.OS()}, s3test.Start(t)
+	n := Start(t, WithFS(disk), withStore(store.URL(""), 0, 24*time.Hour))
+	large := strings.Repeat("#", 3*segment.PageBytes)
+	produce(t, n, "orders", large)
+	produce(t, n, "orders", "second")
+	createPoint(t, n)
+	store.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) { // later records have no copy
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "the bucket is read-only")
+			return
+		}
+		store.ServeHTTP(w, r)
+	})
+	produce(t, n, "orders", large)
+	produce(t, n, "orders", "fourth")
+	n.Restart()
+	files, err := filepath.Glob(n.o.cfg.DataDir + "/logs/logs/*/*.seg")
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.files.Store(&files)
+	awaitDamagedRanges(t, n, 2)
+
+	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[{2 2}] []")
+	wantEqual(t, "pages", strings.ReplaceAll(pagesOf(t, n, "orders", ""), large, "large"), "large second [2-2] fourth")
+}
+
+func TestRecoveryKeepsRecordsThatAreIntactAgain(t *testing.T) {
+	parallel(t)
+	n := Start(t)
+	for _, value := range []string{"first", "second", "third", "fourth"} {
+		produce(t, n, "orders", value)
+	}
+	invert := func(from []byte) { // the range includes the header of the next batch
+		for i := len("first"); i < 60; i++ {
+			from[i] ^= 0xff
+		}
+	}
+	(&Cluster{t: t}).Stop(n)
+	changeSegments(t, n, invert, "first")
+	if err := n.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	awaitDamagedRanges(t, n, 1)
+	changeSegments(t, n, invert, "first")
+
+	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[] []")
+	wantEqual(t, "pages", pagesOf(t, n, "orders", ""), "first second third fourth")
+}
