@@ -56,6 +56,7 @@ func awaitDamagedRanges(t *testing.T, n *Node, count int) {
 	})
 }
 
+//test:race
 func TestRecoveryAlsoRepairsAnUnreadableRangeThatHasACopy(t *testing.T) {
 	parallel(t)
 	disk, store := &badPages{FS: vfs.OS()}, s3test.Start(t)
@@ -71,9 +72,14 @@ func TestRecoveryAlsoRepairsAnUnreadableRangeThatHasACopy(t *testing.T) {
 		}
 		store.ServeHTTP(w, r)
 	})
-	produce(t, n, "orders", large)
+	produce(t, n, "orders", large+"end")
 	produce(t, n, "orders", "fourth")
-	n.Restart()
+	produce(t, n, "orders", "fifth")
+	(&Cluster{t: t}).Stop(n)
+	changeSegments(t, n, func(from []byte) { clear(from[len("end"):][:40]) }, "end") // the next batch may have been a marker
+	if err := n.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	files, err := filepath.Glob(n.o.cfg.DataDir + "/logs/logs/*/*.seg")
 	if err != nil {
 		t.Fatal(err)
@@ -81,29 +87,53 @@ func TestRecoveryAlsoRepairsAnUnreadableRangeThatHasACopy(t *testing.T) {
 	disk.files.Store(&files)
 	awaitDamagedRanges(t, n, 2)
 
-	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[{2 2}] []")
-	wantEqual(t, "pages", strings.ReplaceAll(pagesOf(t, n, "orders", ""), large, "large"), "large second [2-2] fourth")
+	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[{2 3}] []")
+	wantEqual(t, "pages", strings.ReplaceAll(pagesOf(t, n, "orders", ""), large, "large"), "large second [2-3] fifth")
 }
 
+// invertAfterFirst changes the end of a batch and the header of the next batch, so that neither can be restored.
+func invertAfterFirst(from []byte) {
+	for i := len("first"); i < 60; i++ {
+		from[i] ^= 0xff
+	}
+}
+
+//test:quick
 func TestRecoveryKeepsRecordsThatAreIntactAgain(t *testing.T) {
 	parallel(t)
 	n := Start(t)
 	for _, value := range []string{"first", "second", "third", "fourth"} {
 		produce(t, n, "orders", value)
 	}
-	invert := func(from []byte) { // the range includes the header of the next batch
-		for i := len("first"); i < 60; i++ {
-			from[i] ^= 0xff
-		}
-	}
 	(&Cluster{t: t}).Stop(n)
-	changeSegments(t, n, invert, "first")
+	changeSegments(t, n, invertAfterFirst, "first")
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	awaitDamagedRanges(t, n, 1)
-	changeSegments(t, n, invert, "first")
+	changeSegments(t, n, invertAfterFirst, "first")
 
 	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "orders[] []")
 	wantEqual(t, "pages", pagesOf(t, n, "orders", ""), "first second third fourth")
+}
+
+func TestRecoveryUsesAFollowerThatIsIntactAgain(t *testing.T) {
+	parallel(t)
+	c := stoppedReplicas(t)
+	for _, n := range c.Nodes {
+		changeSegments(t, n, invertAfterFirst, "first")
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	n := c.Nodes[0]
+	wait.Until(t, "the status names the damage of every replica", func() bool {
+		call(t, n, "GET /v1/topics/t/records", "")
+		s, _ := checked(t, n).Cluster(t.Context())
+		return len(s.Damage) == len(c.Nodes)
+	})
+	changeSegments(t, c.Nodes[2], invertAfterFirst, "first") // node 1 is the preferred leader
+
+	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "t[] []")
+	wantEqual(t, "pages", pagesOf(t, n, "t", ""), "first second third fourth")
 }

@@ -61,6 +61,17 @@ func (j *job) gather(ctx context.Context, d plog.Damage, add func([]byte) error,
 	return addEach(record.AppendLost(nil, written, d.To, -1), add)
 }
 
+// gatherAgain is gather for a range whose copies have all been found. The backup's failure for another range does not stop it.
+func (j *job) gatherAgain(ctx context.Context, d plog.Damage, add func([]byte) error) error {
+	earlier := j.backupErr
+	j.backupErr = nil
+	err := j.gather(ctx, d, add, func(span) error { return errors.New("an intact copy is no longer available") })
+	if earlier != nil {
+		j.backupErr = earlier
+	}
+	return err
+}
+
 func addEach(batches []byte, add func([]byte) error) (err error) {
 	for batch := []byte(nil); len(batches) > 0 && err == nil; {
 		batch, batches, err = record.Split(batches)

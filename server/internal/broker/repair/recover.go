@@ -77,6 +77,15 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	} else if dryRun {
 		req.Action = planLoss
 	}
+	// A follower keeps trying, and reports its damage until it has succeeded, so its errors do not matter here.
+	askFollowers := func(a action) {
+		for _, node := range damaged {
+			if node != leader && !s.meta.Fenced(node) {
+				_, _ = s.call(ctx, node, request{Log: req.Log, Action: a})
+			}
+		}
+	}
+	askFollowers(planLoss) // each follower checks its damage again, because its copy may be intact by now
 	var res response
 	retry.Loop(ctx, pendingTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, pendingPause) }, func() (again bool) {
 		res, err = s.call(ctx, leader, req)
@@ -85,12 +94,7 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	if err != nil {
 		return res.Plan, fmt.Errorf("node %d: %w", leader, err)
 	}
-	req.Action = onlyRepair
-	for _, node := range damaged {
-		if node != leader && !s.meta.Fenced(node) {
-			_, _ = s.call(ctx, node, req) // a follower keeps trying, and reports its damage until it has succeeded
-		}
-	}
+	askFollowers(onlyRepair)
 	return res.Plan, nil
 }
 
@@ -227,7 +231,12 @@ func (j *job) lostMarkers(ctx context.Context, list []incomplete) (map[int64][]r
 	t := newTransactions()
 	visit := func(batch []byte) error { t.add(batch); return nil }
 	at := j.log.StartOffset()
-	for _, d := range append(slices.Clone(list), incomplete{Damage: plog.Damage{From: j.log.EndOffset(), To: j.log.EndOffset()}}) {
+	list = slices.Clone(list)
+	for _, p := range j.deferred { // the log cannot read these ranges yet
+		list = append(list, incomplete{Damage: p.Damage})
+	}
+	slices.SortFunc(list, func(a, b incomplete) int { return cmp.Compare(a.From, b.From) })
+	for _, d := range append(list, incomplete{Damage: plog.Damage{From: j.log.EndOffset(), To: j.log.EndOffset()}}) {
 		for at < d.From {
 			batches, err := j.log.Read(at, d.From, copyBytes)
 			if err := cmp.Or(err, context.Cause(ctx)); err != nil {
@@ -238,12 +247,17 @@ func (j *job) lostMarkers(ctx context.Context, list []incomplete) (map[int64][]r
 			_ = addEach(batches, visit) // the log has verified them
 			at = t.next
 		}
-		err := j.gather(ctx, d.Damage, visit, func(s span) error {
-			if d.MayHaveMarkers() {
-				t.gap(s)
-			}
-			return nil
-		})
+		var err error
+		if len(d.missing) == 0 {
+			err = j.gatherAgain(ctx, d.Damage, visit)
+		} else {
+			err = j.gather(ctx, d.Damage, visit, func(s span) error {
+				if d.MayHaveMarkers() {
+					t.gap(s)
+				}
+				return nil
+			})
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -222,7 +222,7 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 			continue
 		}
 		patches = append(patches, plog.Patch{Damage: d, Fill: func(ctx context.Context, add func([]byte) error) error {
-			return j.gather(ctx, d, add, func(span) error { return errors.New("an intact copy is no longer available") })
+			return j.gatherAgain(ctx, d, add)
 		}})
 	}
 	if err := j.apply(ctx, patches); err != nil {
