@@ -114,6 +114,7 @@ type Limits struct {
 type Storage struct {
 	TailCacheBytes         Bytes         `name:"tail-cache-bytes" env:"CHRONIK_TAIL_CACHE_BYTES" default:"0" help:"Cache for the newest batches of all partitions. 0 means 1/16 of the memory limit, at most 16MiB."`
 	JournalBytes           Bytes         `name:"journal-bytes" env:"CHRONIK_JOURNAL_BYTES" default:"64MiB" help:"Size of each file of the shared journal."`
+	CommitDepth            int           `name:"commit-depth" env:"CHRONIK_COMMIT_DEPTH" default:"0" help:"Commit cycles that may be synced at the same time, at most 8. 0 chooses the number from the measured time of a sync."`
 	MaxUnwrittenBytes      Bytes         `name:"max-unwritten-bytes" env:"CHRONIK_MAX_UNWRITTEN_BYTES" default:"0" help:"Maximum bytes that are in the journal but not yet in segment files. Producers wait at this limit. 0 means 1/8 of the memory limit, at most 256MiB."`
 	CompactionBytes        Bytes         `name:"compaction-bytes" env:"CHRONIK_COMPACTION_BYTES" default:"0" help:"Memory for the keys of one compaction pass. 0 means 1/16 of the memory limit, at most 64MiB."`
 	IdempotencyBytes       Bytes         `name:"idempotency-bytes" env:"CHRONIK_IDEMPOTENCY_BYTES" default:"0" help:"Memory for the idempotency keys of all partitions. The rest of their windows is on disk. 0 means 1/16 of the memory limit, at most 1GiB."`

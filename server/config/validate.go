@@ -294,6 +294,7 @@ func (c *Config) validateObjectStore() error {
 func (c *Config) validateStorage() error {
 	faults := []error{
 		orOpen("tail-cache-bytes", c.TailCacheBytes, leastSize, 1<<40),
+		between("commit-depth", c.CommitDepth, 0, 8),
 		between("journal-bytes", c.JournalBytes, 1<<20, 4<<30),
 		orOpen("max-unwritten-bytes", c.MaxUnwrittenBytes, leastSize, 1<<40),
 		orOpen("compaction-bytes", c.CompactionBytes, leastSize, 1<<40),

@@ -30,7 +30,9 @@ type Options struct {
 	// Staging is held while an event loop runs the handlers of all ready connections. The log store waits for
 	// this lock before it starts a commit, so that the writes of all these handlers share one fsync.
 	Staging sync.Locker
-	Logger  *slog.Logger
+	// Overlaps, unless nil, reports whether the log store begins a commit without waiting for the previous one.
+	Overlaps func() bool
+	Logger   *slog.Logger
 	// FirstTimeout limits the wait for a connection's first request, and IdleTimeout the wait for each later
 	// one. AnswerTimeout limits the time for writing responses to the client.
 	FirstTimeout, IdleTimeout, AnswerTimeout time.Duration

@@ -55,6 +55,10 @@ type loop struct {
 	events    [maxEvents]unix.EpollEvent
 	blockMs   int // how long epoll_wait may block a thread, in milliseconds
 
+	overlaps bool // the log store's commit cycles overlap; see overlap_linux.go
+	group    group
+	input    *inputWatch // set while overlaps is
+
 	// serving is the connection being served now. suspect is the one that the watchdog (rescue) saw at its last check.
 	serving, suspect atomic.Pointer[loopConn]
 	between          *loopConn // placeholder stored in serving while the loop switches between connections
@@ -184,6 +188,11 @@ func (x *loop) detach(c *loopConn) {
 // run runs the loop until no connection is left, or until the watchdog (rescue) moves the loop to another goroutine.
 func (x *loop) run() {
 	for x.serve() {
+		if x.groupGrows() {
+			x.poll()
+			continue
+		}
+		x.endGroup()
 		if x.polled && len(x.waiting) > 0 {
 			x.await()
 		} else if x.stopIfEmpty() {
@@ -200,6 +209,10 @@ func (x *loop) stopIfEmpty() bool {
 	defer x.mu.Unlock()
 	if len(x.conns) > 0 {
 		return false
+	}
+	if x.input != nil {
+		_ = x.input.file.Close()
+		x.input, x.overlaps = nil, false
 	}
 	_ = unix.Close(x.epollFD)
 	x.epollFD = -1
@@ -241,7 +254,6 @@ func (x *loop) serve() bool {
 	}
 	x.serving.Store(nil)
 	x.watchdog.Stop()
-	x.releaseStaging()
 	return true
 }
 
@@ -278,7 +290,9 @@ func (x *loop) rescue() {
 // loop. It first blocks briefly on the oldest request only, because one fsync usually completes all of them.
 func (x *loop) await() {
 	x.polled = false
-	if first := x.waiting[0].done; !wake.Closed(first) {
+	if first := x.waiting[0].done; !wake.Closed(first) && x.overlaps {
+		x.awaitInputOr(first)
+	} else if !wake.Closed(first) {
 		// Resetting a timer would make the runtime scan all others, of which each waiting request has some.
 		timer := time.NewTimer(awaitSlice)
 		select {
@@ -299,6 +313,7 @@ func (x *loop) await() {
 	for i, c := range waiting {
 		switch waited := now.Sub(c.awaitStart); {
 		case wake.Closed(c.done):
+			x.group.expected++
 			x.runnable = append(x.runnable, c)
 		case canceled, waited > awaitTimeout, waited > overtakenTimeout && i < lastDone:
 			x.detach(c)
@@ -333,12 +348,23 @@ func (x *loop) poll() {
 		c.readable, c.hungUp = true, c.hungUp || e.Events&^unix.EPOLLIN != 0
 	}
 	x.now = time.Now()
-	idleConns := x.sweepIdle()
+	idleConns, conns := x.sweepIdle(), len(x.conns)
 	x.mu.Unlock()
 	for _, c := range idleConns {
 		x.detach(c)
 	}
-	if len(x.runnable) > 0 {
+	if len(x.runnable) == 0 {
+		return
+	}
+	x.overlaps = x.l.Overlaps != nil && x.l.Overlaps()
+	if x.overlaps && x.input == nil {
+		x.watchInput()
+		x.overlaps = x.input != nil
+	}
+	if x.overlaps {
+		x.limitGroup(conns)
+	}
+	if !x.staging {
 		x.staging = true
 		x.l.Staging.Lock()
 	}
@@ -415,7 +441,7 @@ func (c *loopConn) Read(p []byte) (int, error) {
 		if c.detached {
 			return 0, nil
 		}
-		n, err := unix.Read(c.fd, p)
+		n, err := transfer(unix.SYS_READ, c.fd, p)
 		c.readable = c.hungUp || n == len(p) || errors.Is(err, unix.EINTR)
 		switch {
 		case n > 0:
@@ -434,7 +460,7 @@ func (c *loopConn) Write(p []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	n, err := unix.Write(c.fd, p)
+	n, err := transfer(unix.SYS_WRITE, c.fd, p)
 	if n == len(p) || err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
 		return max(n, 0), err
 	}

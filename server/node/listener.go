@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/firstbyte"
 	"github.com/chroniklog/chronik/server/http1"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // Bounds of the HTTP server. A body's time is the API's to bound, route by
@@ -41,8 +42,9 @@ type webServer struct {
 	entrances []*entrance
 	registry  *entrance // the one that serves only the schema registry; nil: none
 	server    *http.Server
-	lanes     []*http1.Listener // before the server, for the requests that come most
-	staging   sync.Locker       // of http1.Options
+	lanes     []*http1.Listener          // before the server, for the requests that come most
+	staging   sync.Locker                // of http1.Options
+	store     atomic.Pointer[plog.Store] // set once the node is ready
 	log       *slog.Logger
 	plain     func(netip.Addr) bool // who may use plaintext; nil: all
 	starting  *api.Starting         // answers until the node is ready
@@ -106,6 +108,11 @@ func bindWebs(name string, list []config.Listener, conns *connCounter, s *secure
 	return w, nil
 }
 
+func (w *webServer) overlapsCycles() bool {
+	store := w.store.Load()
+	return store != nil && store.OverlapsCycles()
+}
+
 // serve begins to answer: reason tells why the node is not ready yet.
 func (w *webServer) serve(reason func() error) {
 	w.starting = api.NewStarting(reason)
@@ -116,7 +123,7 @@ func (w *webServer) serve(reason func() error) {
 	for _, e := range w.entrances {
 		lane := http1.New(e.front, http1.Options{
 			Handler: handler, Mine: takesFastPath, Waits: api.WorksOnQueue, Context: w.baseContext(e.front),
-			ConnContext: connContext, Staging: w.staging, Logger: w.log,
+			ConnContext: connContext, Staging: w.staging, Overlaps: w.overlapsCycles, Logger: w.log,
 			FirstTimeout: headerTimeout, IdleTimeout: idleTimeout, AnswerTimeout: middleware.AnswerTimeout,
 		})
 		e.front, w.lanes = lane, append(w.lanes, lane)

@@ -43,7 +43,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	reserve := min(max(total/reserveShare, leastReserve), mostReserve) // appends are rejected below this much free space
 	n.store, err = plog.Open(ctx, plog.Options{
 		FS: n.o.FS, Dir: path.Join(n.dir.path, logsDir), Logger: n.log.With("part", "store"), Now: n.o.Now,
-		JournalFileBytes: int64(n.cfg.JournalBytes), MaxUnwritten: int64(n.cfg.MaxUnwrittenBytes),
+		CommitDepth: n.cfg.CommitDepth, JournalFileBytes: int64(n.cfg.JournalBytes), MaxUnwritten: int64(n.cfg.MaxUnwrittenBytes),
 		TailBytes: int64(n.cfg.TailCacheBytes), MaxOpenFiles: n.cfg.MaxOpenFiles, ReserveBytes: reserve,
 		CompactionMemory: int64(n.cfg.CompactionBytes), MaintenanceInterval: n.cfg.RetentionCheckInterval,
 		OnCorrupt: n.broker.Damaged,
@@ -178,6 +178,7 @@ func (n *Node) serve() {
 	if n.o.API != nil {
 		handler = n.o.API
 	}
+	n.web.store.Store(n.store)
 	n.web.starting.Ready(handler(deps))
 	n.web.local.close()
 	n.serveKafka()

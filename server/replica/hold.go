@@ -9,7 +9,8 @@ import (
 
 // Followers get a record only when its batch is closed. Each batch costs every replica CPU time and a share of a
 // sync, so a busy leader collects records until the previous batch is committed. That wait must not add a round trip
-// or a sync where those are slow, so it has a limit, and a quiet node does not wait at all.
+// or a sync where those are slow, so it has a limit. A quiet node does not wait at all, and neither does a node whose
+// syncs are so slow that its commit cycles overlap.
 
 const (
 	// maxHoldMs limits how long the open batch of a replicated partition collects records.
@@ -55,7 +56,7 @@ func (r *Replica) scheduleWrite(now moment, acks partition.Acks) (first bool) {
 		r.seal()
 		return first
 	}
-	held := p.base > r.st.HighWatermark()
+	held := p.base > r.st.HighWatermark() && !r.store.OverlapsCycles()
 	if p.stopDeadline == nil && r.opts.After != nil && (held || r.log.LiveSyncTime() >= maxHoldMs*time.Millisecond) {
 		base := p.base
 		p.stopDeadline = r.opts.After(maxHoldMs*time.Millisecond, func() { r.sealOverdue(base) })

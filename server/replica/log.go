@@ -21,4 +21,5 @@ type fullLog interface {
 type fullStore interface {
 	Store
 	exhaustible
+	overlapper
 }

@@ -35,6 +35,7 @@ type (
 		ExpectBacklog(end int64)
 		LiveSyncTime() time.Duration
 	}
+	overlapper  interface{ OverlapsCycles() bool }
 	exhaustible interface{ DiskExhausted() bool }
 )
 
@@ -119,15 +120,17 @@ func adaptStore(store Store, now func() time.Time) fullStore {
 	return struct {
 		Store
 		exhaustible
-	}{methodsOr[Store](store, f), methodsOr[exhaustible](store, f)}
+		overlapper
+	}{methodsOr[Store](store, f), methodsOr[exhaustible](store, f), methodsOr[overlapper](store, f)}
 }
 
 // unlimitedStore is the fallback Store: it is never full, and trusts the wall clock.
 type unlimitedStore struct{ now func() time.Time }
 
-func (unlimitedStore) DiskFull() bool      { return false }
-func (unlimitedStore) DiskExhausted() bool { return false }
-func (unlimitedStore) Backlogged() bool    { return false }
+func (unlimitedStore) DiskFull() bool       { return false }
+func (unlimitedStore) DiskExhausted() bool  { return false }
+func (unlimitedStore) OverlapsCycles() bool { return false }
+func (unlimitedStore) Backlogged() bool     { return false }
 
 func (s unlimitedStore) Times() (earliest, latest int64) {
 	now := s.now().UnixMilli()

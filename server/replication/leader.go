@@ -30,6 +30,9 @@ const (
 	// period, a new high watermark is sent immediately, because consumers on the follower wait for it. Under load,
 	// it usually travels with the next batches instead.
 	watermarkInterval = 2 * time.Millisecond
+	// busyWatermarkDelay is how long a high watermark waits for batches if the follower has more uncommitted batches.
+	// Another high watermark follows soon then, and most likely more batches.
+	busyWatermarkDelay = 10 * time.Millisecond
 )
 
 // Led is a partition that this node leads. It has the methods that are needed to serve a follower's fetches.
@@ -152,6 +155,7 @@ type session struct {
 	delayed   []*sessionPartition // partitions whose new high watermark is sent when the timer fires
 	timer     *time.Timer
 	lastFired time.Time // when timer last fired
+	due       time.Time // when timer fires, unless delayed is empty
 	catchUp   catchUp
 }
 
@@ -399,22 +403,29 @@ func (s *session) onChange(pl *sessionPartition) {
 	if wants {
 		s.enqueue(pl)
 	} else {
-		s.delayWatermark(pl)
+		s.delayWatermark(pl, false)
 	}
 }
 
 // delayWatermark schedules a high watermark to be sent when the timer fires, unless batches carry it
-// first.
-func (s *session) delayWatermark(pl *sessionPartition) {
+// first. busy selects busyWatermarkDelay.
+func (s *session) delayWatermark(pl *sessionPartition, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pl.delayed || pl.queued || pl.removed {
+	if pl.queued || pl.removed {
 		return
 	}
-	pl.delayed = true
-	s.delayed = append(s.delayed, pl)
-	if len(s.delayed) == 1 {
-		s.timer.Reset(watermarkInterval - time.Since(s.lastFired))
+	due := s.lastFired.Add(watermarkInterval)
+	if busy {
+		due = time.Now().Add(busyWatermarkDelay)
+	}
+	if len(s.delayed) == 0 || due.Before(s.due) {
+		s.due = due
+		s.timer.Reset(max(time.Until(due), 0))
+	}
+	if !pl.delayed {
+		pl.delayed = true
+		s.delayed = append(s.delayed, pl)
 	}
 }
 
@@ -596,7 +607,7 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition, maxBytes int,
 		switch moved := d.HighWatermark > sentHW || d.LogStart > sentStart; {
 		case ok || moved && watermarkDue:
 		case moved:
-			s.delayWatermark(pl)
+			s.delayWatermark(pl, d.HighWatermark < req.sentTo && d.LogStart <= sentStart)
 			return msg, 0
 		default:
 			return msg, 0

@@ -62,6 +62,7 @@ type Metrics struct {
 	metadata metadata
 
 	cycleBytes, cycleBatches prometheus.Histogram
+	overlapped               prometheus.Counter
 	cycleTime                *TracedHistogram
 	syncDirect, syncJournal  *TracedHistogram
 	backlog, journal         prometheus.Gauge
@@ -105,6 +106,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			Name: "chronik_commit_cycle_batches", Help: "Batches that one commit cycle synced.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 12),
 		}),
+		overlapped: newCounter("chronik_commit_cycles_overlapped_total", "Commit cycles that began while an earlier cycle was being synced."),
 		cycleTime: NewTracedHistogram(prometheus.HistogramOpts{
 			Name: "chronik_commit_cycle_seconds", Help: "Duration of one commit cycle.", Buckets: Buckets(),
 		}),
@@ -114,7 +116,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	m.clusterMetrics()
 	m.Spans = newSpanCounters()
 	m.metadata = newMetadata()
-	r.MustRegister(m.Records, m.Bytes, m.Read, m.Rejected, m.cycleBytes, m.cycleBatches, m.cycleTime,
+	r.MustRegister(m.Records, m.Bytes, m.Read, m.Rejected, m.cycleBytes, m.cycleBatches, m.overlapped, m.cycleTime,
 		m.syncDirect, m.syncJournal, m.backlog, m.journal, m.retained, m.compacted, m.scrubbed, m.corrupt, m.checkpoint,
 		m.Elected.Failover, m.Elected.Handover, m.ISRShrunk, m.ISRGrown, m.ReplicaSent, m.ReplicaReceived, m.Diverged,
 		m.Discarded, m.ControllerTerms, m.Fenced, m.Probe, m.Spans.Delivered, m.Spans.Lost, m.FollowerRead, m.ForwardedRead)
@@ -179,6 +181,9 @@ func (m *Metrics) Store() *plog.Metrics {
 func (m *Metrics) ObserveCycle(c *plog.Cycle) {
 	m.cycleBytes.Observe(float64(c.Bytes))
 	m.cycleBatches.Observe(float64(c.Batches))
+	if c.Ahead > 0 {
+		m.overlapped.Inc()
+	}
 	m.cycleTime.Observe(c.End.Sub(c.Start).Seconds())
 	m.sync(c.Journal).Observe(c.End.Sub(c.SyncStart).Seconds())
 }

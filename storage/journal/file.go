@@ -14,8 +14,13 @@ import (
 const (
 	headerBytes = 72
 	headerTwin  = 2048
-	version     = 1
 	magic       = "CHRNKJRN"
+)
+
+// The format versions of a life.
+const (
+	serialVersion  = 1
+	overlapVersion = 2 // cycles may overlap
 )
 
 // header describes a life of a file.
@@ -26,6 +31,7 @@ type header struct {
 	FirstCycle uint64
 	FileBytes  uint64
 	Mark       uint16
+	Overlaps   bool // the life has overlapVersion
 }
 
 // encode makes the first page.
@@ -33,6 +39,10 @@ func (h *header) encode() []byte {
 	page := make([]byte, PageBytes)
 	b := page[:headerBytes]
 	copy(b, magic)
+	version := uint32(serialVersion)
+	if h.Overlaps {
+		version = overlapVersion
+	}
 	binary.LittleEndian.PutUint32(b[8:], version)
 	binary.LittleEndian.PutUint16(b[12:], h.Mark)
 	binary.LittleEndian.PutUint64(b[16:], h.Seq)
@@ -57,8 +67,9 @@ func decodeHeader(page []byte, h *header) (ok bool, err error) {
 		if string(b[:8]) != magic || crc32.Checksum(b[:64], castagnoli) != binary.LittleEndian.Uint32(b[64:]) {
 			continue
 		}
-		if v := binary.LittleEndian.Uint32(b[8:]); v != version {
-			return false, fmt.Errorf("%w: format version %d, this release reads %d", ErrCorrupt, v, version)
+		version := binary.LittleEndian.Uint32(b[8:])
+		if version != serialVersion && version != overlapVersion {
+			return false, fmt.Errorf("%w: format version %d, this release reads %d", ErrCorrupt, version, overlapVersion)
 		}
 		*h = header{
 			Seq:        binary.LittleEndian.Uint64(b[16:]),
@@ -67,6 +78,7 @@ func decodeHeader(page []byte, h *header) (ok bool, err error) {
 			FileBytes:  binary.LittleEndian.Uint64(b[40:]),
 			Mark:       binary.LittleEndian.Uint16(b[12:]),
 			Store:      [16]byte(b[48:]),
+			Overlaps:   version == overlapVersion,
 		}
 		return true, nil
 	}
@@ -94,6 +106,7 @@ type file struct {
 	mark       uint16
 	firstLSN   uint64
 	firstCycle uint64
+	overlaps   bool   // its cycles may overlap
 	begun      bool   // its header is durable
 	nextLSN    uint64 // after the last frame; of the newest file: not kept up
 }

@@ -24,9 +24,11 @@ const (
 	Reset Kind = 5
 	// Delete ends the log.
 	Delete Kind = 6
+	// Confirm belongs to no log. It only records that the earlier cycles are durable.
+	Confirm Kind = 7
 )
 
-const maxKind = Delete
+const maxKind = Confirm
 
 const (
 	// PageBytes is the unit at which cycles start.
@@ -50,7 +52,12 @@ const (
 	atIncarnation = 52
 )
 
-const flagLast = 1 // the frame ends its cycle
+// The flags of a frame.
+const (
+	flagLast   = 1 // the frame ends its cycle
+	aheadShift = 1 // the next three bits are Frame.ahead
+	flagBits   = flagLast | (MaxFlights-1)<<aheadShift
+)
 
 // Frame is one entry of the journal.
 type Frame struct {
@@ -63,9 +70,13 @@ type Frame struct {
 	Partition   int32
 	Incarnation uint32
 	mark        uint16 // of the life; set by Write
+	ahead       uint8  // the number of earlier cycles that were not yet durable when this cycle began
 	// Payload depends on Kind. Replay reuses its memory after the callback.
 	Payload []byte
 }
+
+// confirms returns the cycle up to which all cycles were durable when f was written.
+func (f *Frame) confirms() uint64 { return f.Cycle - 1 - uint64(f.ahead) }
 
 // Size is what the frame takes in a file: header, payload, and padding to a
 // multiple of 8.
@@ -83,9 +94,9 @@ func (f *Frame) encodeHeader(h *[FrameBytes]byte, salt uint32) {
 	binary.LittleEndian.PutUint32(h[atLength:], uint32(len(f.Payload)))
 	binary.LittleEndian.PutUint64(h[atLSN:], f.LSN)
 	binary.LittleEndian.PutUint64(h[atCycle:], f.Cycle)
-	h[atKind], h[atFlags] = byte(f.Kind), 0
+	h[atKind], h[atFlags] = byte(f.Kind), f.ahead<<aheadShift
 	if f.Last {
-		h[atFlags] = flagLast
+		h[atFlags] |= flagLast
 	}
 	binary.LittleEndian.PutUint16(h[atMark:], f.mark)
 	binary.LittleEndian.PutUint32(h[atEpoch:], uint32(f.Epoch))
@@ -107,7 +118,7 @@ func decodeFrame(b []byte, salt uint32, f *Frame) int {
 	}
 	b = b[:FrameBytes+int(n)]
 	kind := Kind(b[atKind])
-	if kind == 0 || kind > maxKind || b[atFlags]&^flagLast != 0 {
+	if kind == 0 || kind > maxKind || b[atFlags]&^flagBits != 0 {
 		return 0
 	}
 	if crc32.Update(salt, castagnoli, b[atLength:]) != binary.LittleEndian.Uint32(b[atCRC:]) {
@@ -118,6 +129,7 @@ func decodeFrame(b []byte, salt uint32, f *Frame) int {
 		Cycle:       binary.LittleEndian.Uint64(b[atCycle:]),
 		Kind:        kind,
 		Last:        b[atFlags]&flagLast != 0,
+		ahead:       b[atFlags] >> aheadShift,
 		mark:        binary.LittleEndian.Uint16(b[atMark:]),
 		Epoch:       int32(binary.LittleEndian.Uint32(b[atEpoch:])),
 		Topic:       [16]byte(b[atTopic:]),

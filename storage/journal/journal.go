@@ -63,6 +63,12 @@ type Journal struct {
 	fresh  []byte // first page of cur, until it is written
 	buf    []byte
 	header [FrameBytes]byte
+	idle   []*Flight // flights that have ended, for reuse
+	// unconfirmed means that the last cycle began before an earlier cycle was durable.
+	unconfirmed bool
+	flying      int // flights that have not ended
+
+	mayOverlap atomic.Bool // see AllowOverlap
 
 	mu      sync.Mutex // guards what follows; Write's goroutine reads them without
 	cur     *file      // nil until the first Write
@@ -204,7 +210,7 @@ func (j *Journal) create(bytes int64, zero func(*file) error) (*file, error) {
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	var errs []error
+	errs := []error{j.closeFlights()}
 	for _, f := range append(j.live, j.spares...) {
 		errs = append(errs, f.f.Close())
 	}

@@ -136,6 +136,9 @@ func (j *Journal) sort(f *file, page []byte, start Start) error {
 	}
 	var h header
 	ok, err := decodeHeader(page[:n], &h)
+	if h.Overlaps { // an earlier process was allowed to, and that is never revoked
+		j.AllowOverlap()
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", f.name, err)

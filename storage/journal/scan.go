@@ -10,19 +10,20 @@ import (
 
 // scanner walks a chain of files.
 type scanner struct {
-	j    *Journal
-	ctx  context.Context
-	fn   func(*Frame) error
-	rec  *Recovered
-	buf  []byte // the file that is being read
-	last int64  // where its last cycle begins; 0: it has no other
+	j   *Journal
+	ctx context.Context
+	fn  func(*Frame) error
+	rec *Recovered
+	buf []byte // the file that is being read
+	// unconfirmed is where its cycles begin that no later frame records as durable. The first cycle begins at 0.
+	unconfirmed []int64
 	// ends are the last cycles of processes. Only there a process may have
 	// ended, or been killed, before their sync had returned well: what is in
 	// the page cache counts from now on, and has to be made durable.
 	ends []end
 }
 
-// end is the bytes of a cycle, and of the file's header if it is the first.
+// end is the bytes of the unconfirmed cycles, and of the file's header if they include the first.
 type end struct {
 	file *file
 	at   int64
@@ -62,12 +63,13 @@ func (s *scanner) chain(files []*file, start Start) error {
 		}
 		f.nextLSN = s.rec.NextLSN
 		if i == len(files)-1 || files[i+1].mark != f.mark {
-			s.ends = append(s.ends, end{file: f, at: s.last, b: bytes.Clone(s.buf[s.last:min(at, int64(len(s.buf)))])})
+			from := s.unconfirmed[0]
+			s.ends = append(s.ends, end{file: f, at: from, b: bytes.Clone(s.buf[from:min(at, int64(len(s.buf)))])})
 		}
 		if i < len(files)-1 {
 			continue // the next file's header judges this end
 		}
-		s.rec.Torn = torn
+		s.rec.Torn, s.j.unconfirmed = torn, len(s.unconfirmed) > 1
 		bad := s.rec.LastCycle + 1
 		if torn {
 			bad = s.rec.LastCycle
@@ -88,7 +90,7 @@ func (s *scanner) file(f *file, endLSN uint64) (at int64, torn bool, err error) 
 	if err := s.load(f); err != nil {
 		return 0, false, err
 	}
-	at, s.last = PageBytes, 0
+	at, s.unconfirmed = PageBytes, []int64{0}
 	var fr Frame
 	for at < int64(len(s.buf)) {
 		n := decodeFrame(s.buf[at:], f.salt, &fr)
@@ -100,7 +102,7 @@ func (s *scanner) file(f *file, endLSN uint64) (at int64, torn bool, err error) 
 			break
 		}
 		if at > PageBytes && fr.Cycle != s.rec.LastCycle {
-			s.last = at
+			s.unconfirmed = append(s.unconfirmed[max(len(s.unconfirmed)-int(fr.ahead), 0):], at)
 		}
 		s.rec.NextLSN++
 		s.rec.Frames++
@@ -132,8 +134,8 @@ func (s *scanner) load(f *file) error {
 	return nil
 }
 
-// later fails if a page of the loaded file from at on starts a cycle after
-// bad: then what stands at at was synced once.
+// later fails if a page of the loaded file from at on has a frame which records
+// that the cycle bad was durable. The invalid frame at at is then damaged, and not torn.
 func (s *scanner) later(f *file, at int64, bad uint64) error {
 	if cycle, page, ok := s.laterPage(f, at, bad); ok {
 		return fmt.Errorf("%w: %s: no valid frame at byte %d (LSN %d), but cycle %d follows at byte %d",
@@ -146,7 +148,7 @@ func (s *scanner) laterPage(f *file, at int64, bad uint64) (cycle uint64, page i
 	var fr Frame
 	for at = (at + PageBytes - 1) &^ (PageBytes - 1); at < int64(len(s.buf)); at += PageBytes {
 		n := decodeFrame(s.buf[at:], f.salt, &fr)
-		if n > 0 && fr.mark == f.mark && fr.LSN > s.rec.NextLSN && fr.Cycle > bad {
+		if n > 0 && fr.mark == f.mark && fr.LSN > s.rec.NextLSN && fr.confirms() >= bad {
 			return fr.Cycle, at, true
 		}
 	}

@@ -21,8 +21,11 @@ func (j *Journal) NextCycle() uint64 { return j.cycle + 1 }
 //
 // A cycle may span files. After an error that says that the disk is full the
 // same call may be repeated; after any other the journal must not be used
-// again, for nobody knows what the disk holds.
+// again, for nobody knows what the disk holds. Every Flight must have ended.
 func (j *Journal) Write(frames []Frame) error {
+	if j.flying > 0 {
+		panic("journal: Write is called while cycles are in flight")
+	}
 	cycle := j.cycle + 1
 	for len(frames) > 0 && frames[0].LSN < j.lsn { // a repeated call
 		frames = frames[1:]
@@ -51,6 +54,7 @@ func (j *Journal) Write(frames []Frame) error {
 		j.mu.Unlock()
 		frames = frames[n:]
 	}
+	j.unconfirmed = false
 	j.mu.Lock()
 	j.cycle = cycle
 	j.mu.Unlock()
@@ -95,6 +99,9 @@ func (j *Journal) fit(cycle uint64, frames []Frame) (int, error) {
 // begin takes a spare, or makes a file, for a new life with room for a frame. A
 // frame that is too large for a file of the usual size gets one of its own.
 func (j *Journal) begin(cycle uint64, size int64) error {
+	if err := j.closeFlights(); err != nil {
+		return fmt.Errorf("close %s: %w", j.cur.name, err)
+	}
 	need := size + PageBytes
 	j.mu.Lock()
 	i := slices.IndexFunc(j.spares, func(f *file) bool { return f.bytes >= need })
@@ -113,9 +120,10 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 	j.prepareWrites(f)
 	h := header{
 		Store: j.opts.Store, Seq: j.seq, Mark: j.mark, FirstLSN: j.lsn, FirstCycle: cycle, FileBytes: uint64(f.bytes),
+		Overlaps: j.mayOverlap.Load(),
 	}
 	f.seq, f.salt, f.mark, f.begun = j.seq, saltOf(j.opts.Store, j.seq), j.mark, false
-	f.firstLSN, f.firstCycle, f.nextLSN = j.lsn, cycle, 0
+	f.firstLSN, f.firstCycle, f.nextLSN, f.overlaps = j.lsn, cycle, 0, h.Overlaps
 	j.mu.Lock()
 	if j.cur != nil {
 		j.cur.nextLSN = j.lsn
@@ -136,13 +144,9 @@ func (j *Journal) writePart(cycle uint64, frames []Frame, last bool) (end int64,
 	w.write(j.fresh)
 	for i := range frames {
 		f := &frames[i]
-		f.Cycle, f.Last, f.mark = cycle, last && i == len(frames)-1, j.cur.mark
-		f.encodeHeader(&j.header, j.cur.salt)
-		w.write(j.header[:])
-		w.write(f.Payload)
-		w.pad(frameAlign)
+		f.Cycle, f.Last, f.mark, f.ahead = cycle, last && i == len(frames)-1, j.cur.mark, 0
 	}
-	w.pad(PageBytes)
+	w.addFrames(frames, j.cur.salt, &j.header)
 	w.flush()
 	return w.at, w.err
 }
@@ -168,6 +172,17 @@ type pageWriter struct {
 	at  int64 // the position of buf in the file
 	buf []byte
 	err error // of the first failed write; no write follows it
+}
+
+// addFrames adds frames to the buffer, and pads them to a page. header is scratch space.
+func (w *pageWriter) addFrames(frames []Frame, salt uint32, header *[FrameBytes]byte) {
+	for i := range frames {
+		frames[i].encodeHeader(header, salt)
+		w.write(header[:])
+		w.write(frames[i].Payload)
+		w.pad(frameAlign)
+	}
+	w.pad(PageBytes)
 }
 
 func (w *pageWriter) write(b []byte) {

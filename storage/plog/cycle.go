@@ -2,9 +2,7 @@ package plog
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"time"
 
@@ -39,47 +37,6 @@ func (s *Store) wake() {
 	}
 }
 
-// runCommitter runs commit cycles until the store is closed. Logs that get new batches during
-// a cycle are written by the next one, which starts as soon as the current cycle's sync has returned.
-func (s *Store) runCommitter() {
-	defer s.committer.Done()
-	defer s.preparations.Wait()
-	for {
-		idle := !s.hasWork()
-		select {
-		case <-s.wakeup:
-			if idle {
-				s.awaitTransaction()
-			}
-		case <-s.stopping:
-			s.preparations.Wait() // each queues its log again
-			if s.aborted.Load() || !s.hasWork() {
-				return
-			}
-		}
-		if err := s.failure(); err != nil {
-			s.failOwners(err)
-			return
-		}
-		// Let the producers that the last commit cycle acknowledged append their next batches first. One cycle for
-		// all of them is cheaper than two smaller ones. Gosched returns at once if no other goroutine is runnable.
-		runtime.Gosched()
-		s.transactional.Store(false)
-		s.opts.Staging.Lock()
-		s.turns.Add(1)
-		s.opts.Staging.Unlock()
-		err := s.cycle()
-		s.turns.Add(1)
-		if err != nil {
-			if !errors.Is(err, ErrClosed) {
-				s.fail(err)
-			}
-			s.failOwners(cmp.Or(s.failure(), ErrClosed))
-			return
-		}
-	}
-}
-
 // awaitTransaction delays the commit cycle of an idle store that has got part of a transaction. The parts for its other
 // partitions arrive from their leaders moments later, and would otherwise wait for two syncs.
 func (s *Store) awaitTransaction() {
@@ -101,43 +58,58 @@ func (s *Store) Turns() (n uint64, busy bool) {
 	return n, n%2 == 1
 }
 
+// turn counts progress of the committer, and records whether a cycle is still running.
+func (s *Store) turn(busy bool) {
+	n := s.turns.Load() + 1
+	if busy != (n%2 == 1) {
+		n++
+	}
+	s.turns.Store(n)
+}
+
 func (s *Store) hasWork() bool {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
 	return len(s.queue) > 0 || len(s.ops) > 0
 }
 
-// cycle runs one commit cycle. It applies the queued operations in order, collects the logs' new batches, and makes
-// both durable. Batches go through the journal, unless a log has enough of them to write directly to its segments.
-func (s *Store) cycle() error { return s.complete(s.gather()) }
-
-// activeCycle is the state of a commit cycle that has collected its work (gather) but is not yet durable (complete).
+// activeCycle is a commit cycle that has collected its work (gather) but is not yet acknowledged (finish).
 type activeCycle struct {
 	Cycle
-	ops []*op
-	err error
+	ops     []*op // trims, truncations, resets and deletions
+	frames  []journal.Frame
+	parts   []part
+	directs int // number of logs that are written directly to segments
+	err     error
+
+	// These fields belong to a cycle that may overlap others; see overlap.go.
+	flight *journal.Flight
+	synced chan struct{} // is closed when End and err are set
 }
 
-// gather begins a commit cycle: it applies the queued operations, collects the batches and starts the direct writes.
+// gather begins a commit cycle: it applies the queued operations and collects the batches. The operations stay queued
+// while earlier cycles are in flight, because they change the offsets that those cycles will report.
 func (s *Store) gather() *activeCycle {
 	u := &activeCycle{Cycle: Cycle{Start: s.opts.Now()}}
-	var logs []*Log
 	if u.err = s.deferredCheckpoint(); u.err != nil {
 		return u
 	}
+	u.frames, u.parts = s.spareFrames, s.spareParts
+	s.spareFrames, s.spareParts = nil, nil
+	var logs []*Log
 	logs, u.ops = s.takeQueue()
-	s.cycleOps = u.ops
-	s.frames, s.parts, s.directs = s.frames[:0], s.parts[:0], 0
 	for _, o := range u.ops {
-		s.apply(o)
+		s.apply(u, o)
 	}
 	s.opts.pause("between")
 	for _, l := range logs {
-		s.take(l, &u.Cycle)
+		s.take(u, l)
 	}
-	if s.directs > 0 {
-		u.err = s.writeDirect()
+	if s.confirmDue && len(u.frames) == 0 && u.directs == 0 {
+		u.frames = append(u.frames, journal.Frame{Kind: journal.Confirm, LSN: s.lsn})
+		s.lsn++
 	}
+	s.confirmDue = false
 	return u
 }
 
@@ -156,7 +128,7 @@ func (s *Store) deferredCheckpoint() error {
 		}
 		if isDiskFull(err) {
 			err = s.awaitSpace(err)
-			s.turns.Add(2)
+			s.turn(true)
 		} else if err == nil {
 			s.needsCheckpoint = false
 		}
@@ -197,52 +169,34 @@ func (s *Store) lockedForCycle(l *Log) bool {
 	return slices.ContainsFunc(s.ops, func(o *op) bool { return o.log == l && o.unlock })
 }
 
-// complete makes the work that gather collected durable, and notifies the logs' owners and the waiting operations.
+// complete makes a cycle that overlaps no other durable, and notifies the logs' owners and the waiting operations.
+// writeDirect must have run.
 func (s *Store) complete(u *activeCycle) error {
-	if u.err == nil {
-		u.err = s.run(&u.Cycle)
+	if u.err == nil && len(u.frames) > 0 {
+		s.opts.pause("between")
+		u.ID, u.Journal = s.journal.NextCycle(), u.directs < len(u.parts)
+		u.SyncStart = s.opts.Now()
+		u.err = s.persist(u)
+		u.End = s.opts.Now()
 	}
-	if u.err != nil {
-		s.releaseParts()
-		for _, o := range u.ops {
-			o.finish(fmt.Errorf("%w: %w", ErrFailed, u.err))
-		}
-		return u.err
-	}
-	s.finish(&u.Cycle, u.ops)
-	s.account()
-	return nil
+	return s.finish(u)
 }
 
-// run writes and syncs the commit cycle's data, and records its timing in c.
-func (s *Store) run(c *Cycle) error {
-	if len(s.frames) == 0 {
-		s.releaseParts()
-		return nil
-	}
-	s.opts.pause("between")
-	c.ID, c.Journal = s.journal.NextCycle(), s.directs < len(s.parts)
-	c.SyncStart = s.opts.Now()
-	if err := s.persist(); err != nil {
-		return err
-	}
-	c.End = s.opts.Now()
-	s.measureDisk(c)
-	s.liveSync.observe(s.opts.Monotonic(), c.End.Sub(c.Start), s.parts)
-	return s.failure() // acknowledge nothing if another goroutine's sync has failed
-}
-
-func (s *Store) takeQueue() ([]*Log, []*op) {
+func (s *Store) takeQueue() (logs []*Log, ops []*op) {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
-	logs, ops := s.queue, s.ops
-	s.queue, s.ops = s.spareQueue[:0], nil
-	s.spareQueue = logs
+	logs = s.queue
+	s.queue, s.spareQueue = s.spareQueue[:0], logs
+	if len(s.flights) == 0 {
+		ops, s.ops = s.ops, nil
+	} else if len(s.ops) > 0 {
+		s.wake() // this cycle may have used their signal
+	}
 	return logs, ops
 }
 
 // take lets the log's owner append its buffered batches (Seal), and adds the log's new batches to the commit cycle.
-func (s *Store) take(l *Log, c *Cycle) {
+func (s *Store) take(u *activeCycle, l *Log) {
 	l.dirty.Store(false) // before Seal, so that a later MarkDirty queues the log again
 	l.mu.Lock()
 	owner := l.owner
@@ -257,7 +211,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
 	p.catchingUp = p.from < l.backlogEnd.Load()
-	p.direct = s.wantsDirect(p.bytes, c.Bytes, p.catchingUp) && l.io.TryLock()
+	p.direct = s.wantsDirect(u, p.bytes, p.catchingUp) && l.io.TryLock()
 	if p.direct && l.stale && !s.opts.Manual {
 		p.direct = false
 		s.prepareInBackground(l)
@@ -267,83 +221,124 @@ func (s *Store) take(l *Log, c *Cycle) {
 	}
 	l.direct = p.direct
 	if p.locked = p.direct; p.direct {
-		s.directs++
+		u.directs++
 		p.batches = len(l.tail.batches()) - l.tail.from(l.taken)
 	} else {
-		p.batches = s.addData(&p)
+		p.batches = s.addData(u, &p)
 	}
-	c.Batches += p.batches
-	c.Bytes += l.staged
+	u.Batches += p.batches
+	u.Bytes += l.staged
 	l.taken, l.staged = p.end, 0
-	s.parts = append(s.parts, p)
+	u.parts = append(u.parts, p)
 }
 
 // addData adds a journal frame for each batch of p, and returns their count. Batches that were appended after p
 // was taken belong to the next cycle. The caller holds the log's mu.
-func (s *Store) addData(p *part) int {
+func (s *Store) addData(u *activeCycle, p *part) int {
 	l := p.log
 	q := l.tail.batches()[l.tail.from(p.from):l.tail.from(p.end)]
 	for i := range q {
-		q[i].lsn = s.addFrame(l, journal.Frame{Kind: journal.Data, Epoch: q[i].epoch, Payload: q[i].b})
+		q[i].lsn = s.addFrame(u, l, journal.Frame{Kind: journal.Data, Epoch: q[i].epoch, Payload: q[i].b})
 	}
 	return len(q)
 }
 
 // addFrame adds a journal frame for l to the commit cycle, and returns the frame's log sequence number (LSN).
-func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
+func (s *Store) addFrame(u *activeCycle, l *Log, f journal.Frame) uint64 {
 	f.Topic, f.Partition, f.Incarnation = l.id.Topic, l.id.Partition, l.incarnation
 	f.LSN = s.lsn
-	s.frames = append(s.frames, f)
+	u.frames = append(u.frames, f)
 	s.lsn++
 	return f.LSN
 }
 
-// writeJournal writes and syncs the commit cycle's journal frames. On a full disk it retries until there is
-// space. Meanwhile nothing is acknowledged, but reads continue.
-func (s *Store) writeJournal() error {
-	for stalled := false; ; stalled = true {
+// writeJournal writes and syncs the journal frames of a cycle that overlaps no other.
+func (s *Store) writeJournal(u *activeCycle) error {
+	write := func() error {
 		began := s.opts.Now()
-		err := s.journal.Write(s.frames)
-		if err == nil {
-			s.liveSync.journal = s.opts.Now().Sub(began)
-			s.journaled.Store(s.lsn)
-		}
-		if stalled && err == nil {
-			s.endJournalStall()
-		}
-		if !isDiskFull(err) {
-			return err
-		}
-		if err := cmp.Or(s.emptyJournal(), s.awaitSpace(err)); err != nil {
-			return err
-		}
-		s.turns.Add(2) // count as progress, so that waiting for disk space does not look like a hang
+		err := s.journal.Write(u.frames)
+		s.liveSync.journal = s.opts.Now().Sub(began)
+		return err
 	}
+	err := s.retryOnFullDisk(u, write(), write)
+	if err == nil {
+		s.journaled.Store(s.lsn)
+	}
+	return err
 }
 
-// finish runs once a commit cycle is durable. It advances the flushed offsets, and notifies owners and operations.
-func (s *Store) finish(c *Cycle, ops []*op) {
-	s.opts.pause("between")
-	for i := range s.parts {
-		p := &s.parts[i]
-		p.log.mu.Lock()
-		if p.log.unusable == nil {
-			p.log.flushed.Store(p.end)
-		}
-		p.log.mu.Unlock()
-		if p.owner != nil {
-			p.owner.Flushed(p.end, c)
-		}
+// retryOnFullDisk repeats the write of a cycle's frames, which has returned err, until there is space. Meanwhile
+// nothing is acknowledged, but reads continue.
+func (s *Store) retryOnFullDisk(u *activeCycle, err error, write func() error) error {
+	if !isDiskFull(err) {
+		return err
 	}
-	for _, o := range ops {
+	for isDiskFull(err) {
+		if err := cmp.Or(s.emptyJournal(u.ops), s.awaitSpace(err)); err != nil {
+			return err
+		}
+		s.turn(true) // count as progress, so that waiting for disk space does not look like a hang
+		err = write()
+	}
+	if err == nil {
+		s.endJournalStall()
+	}
+	return err
+}
+
+// finish runs once a commit cycle and all earlier cycles are durable, or u.err is set. It advances the flushed
+// offsets, and notifies owners and operations.
+func (s *Store) finish(u *activeCycle) error {
+	if u.err == nil && len(u.frames) > 0 {
+		s.measure(u)
+		u.err = s.failure() // acknowledge nothing if another goroutine's sync has failed
+	}
+	if u.err != nil {
+		u.releaseParts()
+		for _, o := range u.ops {
+			o.finish(fmt.Errorf("%w: %w", ErrFailed, u.err))
+		}
+		return u.err
+	}
+	u.releaseParts()
+	s.opts.pause("between")
+	u.acknowledge()
+	for _, o := range u.ops {
 		if o.kind == journal.Delete && o.err == nil {
 			s.drop(o.log)
 			o.log.failOwner(ErrDeleted)
 		}
 		o.finish(nil)
 	}
-	if len(s.frames) > 0 && s.opts.Metrics.Cycle != nil {
-		s.opts.Metrics.Cycle(c)
+	if len(u.frames) > 0 && u.frames[0].Kind != journal.Confirm && s.opts.Metrics.Cycle != nil {
+		s.opts.Metrics.Cycle(&u.Cycle)
+	}
+	s.account(u)
+	return nil
+}
+
+// measure updates the estimates of the disk's speed with a cycle that has just been synced.
+func (s *Store) measure(u *activeCycle) {
+	s.measureDisk(u)
+	s.liveSync.observe(s.opts.Monotonic(), u.End.Sub(u.Start), u.parts)
+	if u.directs == 0 && u.Bytes <= latencyBytes {
+		s.depth.observe(u.Ahead, u.End.Sub(u.SyncStart))
+	}
+	s.overlapping.Store(s.maxFlights() > 1)
+}
+
+// acknowledge advances the flushed offsets of the cycle's logs, and notifies their owners.
+func (u *activeCycle) acknowledge() {
+	for i := range u.parts {
+		p := &u.parts[i]
+		p.log.mu.Lock()
+		if p.log.unusable == nil {
+			p.log.flushed.Store(p.end)
+		}
+		p.log.mu.Unlock()
+		if p.owner != nil {
+			p.owner.Flushed(p.end, &u.Cycle)
+		}
 	}
 }
 
@@ -351,11 +346,11 @@ func wholePages(bytes int64) int64 { return (bytes + journal.PageBytes - 1) &^ (
 
 // account updates the store's counters after a commit cycle, evicts old batches from the logs' in-memory
 // caches, and wakes the background writer if it has work.
-func (s *Store) account() {
+func (s *Store) account(u *activeCycle) {
 	written := int64(0)
 	s.evictMu.Lock()
-	for i := range s.parts {
-		p := &s.parts[i]
+	for i := range u.parts {
+		p := &u.parts[i]
 		if p.bytes > 0 {
 			s.cachedQueue.push(cachedRef{log: p.log, upto: p.end, cost: cost(int(p.bytes), p.batches)})
 		}
@@ -365,18 +360,19 @@ func (s *Store) account() {
 	}
 	s.evictMu.Unlock()
 	journaled := int64(0)
-	for i := range s.frames {
-		journaled += int64(s.frames[i].Size())
+	for i := range u.frames {
+		journaled += int64(u.frames[i].Size())
 	}
-	if len(s.frames) > 0 {
+	if len(u.frames) > 0 {
 		written = wholePages(written + journaled)
 	}
 	s.replayBytes.Add(written)
 	s.committedBytes.Add(written)
 	s.journaledBytes.Add(wholePages(journaled))
 	s.sinceSpaceCheck += written
-	clear(s.frames)
-	clear(s.parts)
+	clear(u.frames)
+	clear(u.parts)
+	s.spareFrames, s.spareParts = u.frames[:0], u.parts[:0]
 	s.evict(written)
 	if s.sinceSpaceCheck >= spaceCheckBytes {
 		s.sinceSpaceCheck = 0

@@ -29,7 +29,7 @@ const (
 	reserveStep  = 4 << 20
 )
 
-// wantsDirect reports whether a log with the given bytes in this commit cycle bypasses the journal. gathered is
+// wantsDirect reports whether a log with the given bytes in this commit cycle bypasses the journal. u has
 // what the cycle has collected from other logs so far.
 //
 // The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. But
@@ -37,12 +37,12 @@ const (
 // two meet for one log (BenchmarkCrossover). A cycle that is already long is limited by the disk's bandwidth, and
 // its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up; see ExpectBacklog.
 // On a disk with less bandwidth, the two meet earlier.
-func (s *Store) wantsDirect(bytes, gathered int64, catchingUp bool) bool {
+func (s *Store) wantsDirect(u *activeCycle, bytes int64, catchingUp bool) bool {
 	least := s.directBytes()
-	if least < 0 || bytes == 0 || s.directs >= maxDirect {
+	if least < 0 || bytes == 0 || u.directs >= maxDirect {
 		return false
 	}
-	return bytes >= least || (catchingUp || gathered/2 >= least) && bytes >= max(least/8, s.opts.DirectBytes/32)
+	return bytes >= least || (catchingUp || u.Bytes/2 >= least) && bytes >= max(least/8, s.opts.DirectBytes/32)
 }
 
 // ExpectBacklog marks the batches below an offset as a follower's catch-up, so that more of them bypass the journal.
@@ -51,10 +51,10 @@ func (l *Log) ExpectBacklog(end int64) { l.backlogEnd.Store(end) }
 
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
-func (s *Store) writeDirect() error {
-	few := s.directs <= maxReserving
-	for i := range s.parts {
-		p := &s.parts[i]
+func (s *Store) writeDirect(u *activeCycle) error {
+	few := u.directs <= maxReserving
+	for i := range u.parts {
+		p := &u.parts[i]
 		if !p.direct {
 			continue
 		}
@@ -65,14 +65,14 @@ func (s *Store) writeDirect() error {
 		err := p.log.writeDirect(p, reserve)
 		if isDiskFull(err) {
 			s.noteDiskFull(err)
-			s.fallBackToJournal(p)
+			s.fallBackToJournal(u, p)
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		s.addExtents(p.log)
-		if s.directs > 1 { // let the disk work while the other logs are written
+		s.addExtents(u, p.log)
+		if u.directs > 1 { // let the disk work while the other logs are written
 			p.log.startWriteback()
 		}
 	}
@@ -146,18 +146,18 @@ func (l *Log) undoDirect(n int, last *segment.Segment, saved segment.Segment) {
 }
 
 // fallBackToJournal sends the batches of p through the journal instead of a direct write, and unlocks the log's io.
-func (s *Store) fallBackToJournal(p *part) {
+func (s *Store) fallBackToJournal(u *activeCycle, p *part) {
 	p.log.mu.Lock()
-	s.addData(p)
+	s.addData(u, p)
 	p.log.direct = false
 	p.log.mu.Unlock()
 	p.direct, p.locked = false, false
-	s.directs--
+	u.directs--
 	p.log.io.Unlock()
 }
 
 // addExtents writes an extent frame to the journal for each segment that has grown, so that recovery finds the new bytes.
-func (s *Store) addExtents(l *Log) {
+func (s *Store) addExtents(u *activeCycle, l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, seg := range l.segs {
@@ -168,7 +168,7 @@ func (s *Store) addExtents(l *Log) {
 			Number: seg.Number, Base: seg.Base, Created: seg.Created,
 			From: seg.Known, To: seg.End, Sealed: seg.Sealed, Index: seg.Index.Name,
 		}
-		lsn := s.addFrame(l, journal.Frame{Kind: journal.Extent, Payload: x.encode()})
+		lsn := s.addFrame(u, l, journal.Frame{Kind: journal.Extent, Payload: x.encode()})
 		if l.directLSN == 0 {
 			l.directLSN = lsn
 		}
@@ -176,15 +176,15 @@ func (s *Store) addExtents(l *Log) {
 }
 
 // persist writes and syncs the commit cycle's journal frames. Concurrently, it syncs the directly written segments.
-func (s *Store) persist() error {
-	if s.directs == 0 {
+func (s *Store) persist(u *activeCycle) error {
+	if u.directs == 0 {
 		s.lastCycleDirect.Store(false)
-		return s.writeJournal()
+		return s.writeJournal(u)
 	}
-	logs := make([]*Log, 0, s.directs)
-	for i := range s.parts {
-		if s.parts[i].direct {
-			logs = append(logs, s.parts[i].log)
+	logs := make([]*Log, 0, u.directs)
+	for i := range u.parts {
+		if u.parts[i].direct {
+			logs = append(logs, u.parts[i].log)
 		}
 	}
 	var syncErr error
@@ -193,24 +193,23 @@ func (s *Store) persist() error {
 	if !s.opts.Manual {
 		wg.Go(syncLogs)
 	}
-	err := s.writeJournal()
+	err := s.writeJournal(u)
 	if wg.Wait(); s.opts.Manual {
 		syncLogs() // a simulation syncs the segments after the journal, because that order is the harder one to recover
 	}
 	if err := errors.Join(syncErr, err); err != nil {
 		return err
 	}
-	s.markExtentsKnown()
+	u.markExtentsKnown()
 	s.opts.pause("between")
-	s.releaseParts()
 	s.lastCycleDirect.Store(true)
 	return nil
 }
 
 // releaseParts ends the commit cycle's direct writes and releases their logs' io locks.
-func (s *Store) releaseParts() {
-	for i := range s.parts {
-		p := &s.parts[i]
+func (u *activeCycle) releaseParts() {
+	for i := range u.parts {
+		p := &u.parts[i]
 		if !p.locked {
 			continue
 		}
@@ -223,9 +222,9 @@ func (s *Store) releaseParts() {
 }
 
 // markExtentsKnown records that recovery would find all directly written data. It runs once the journal is synced.
-func (s *Store) markExtentsKnown() {
-	for i := range s.parts {
-		if p := &s.parts[i]; p.direct {
+func (u *activeCycle) markExtentsKnown() {
+	for i := range u.parts {
+		if p := &u.parts[i]; p.direct {
 			p.log.mu.Lock()
 			for _, seg := range p.log.segs {
 				seg.Known = seg.End

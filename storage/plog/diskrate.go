@@ -30,12 +30,12 @@ func (s *Store) writeBehindBytes() int64 {
 }
 
 // measureDisk adjusts directBytes to a commit cycle that has just been synced.
-func (s *Store) measureDisk(c *Cycle) {
-	if !s.opts.directDefault {
+func (s *Store) measureDisk(u *activeCycle) {
+	if !s.opts.directDefault || u.Ahead > 0 { // that cycle may have waited for the bytes of earlier cycles
 		return
 	}
-	if s.directs == 0 {
-		s.diskRate.observe(c.Bytes, c.End.Sub(c.SyncStart))
+	if u.directs == 0 {
+		s.diskRate.observe(u.Bytes, u.End.Sub(u.SyncStart))
 	} else {
 		s.diskRate.forget()
 	}

@@ -3,7 +3,6 @@ package plog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 )
 
@@ -13,48 +12,88 @@ import (
 
 // manualState tracks the commit cycles of a store that a simulator drives step by step (Options.Manual).
 type manualState struct {
-	cycle *activeCycle // the cycle between StartCycle and EndCycle, or nil
+	cycle *activeCycle // a cycle between StartCycle and EndCycle that overlaps no other, or nil
 	ended bool         // an error has occurred, so no more commit cycles run
 }
 
 // Pending reports whether StartCycle would start a commit cycle.
-func (s *Store) Pending() bool { return s.manual.cycle == nil && !s.manual.ended && s.hasWork() }
+func (s *Store) Pending() bool {
+	return s.manual.cycle == nil && !s.manual.ended && s.mayBegin() && (s.hasWork() || s.manualConfirmDue())
+}
+
+func (s *Store) manualConfirmDue() bool { return len(s.flights) == 0 && s.journal.Unconfirmed() }
+
+// Running returns the number of commit cycles that have started and not ended.
+func (s *Store) Running() int {
+	if s.manual.cycle != nil {
+		return 1
+	}
+	return len(s.flights)
+}
 
 // StartCycle runs a commit cycle up to, but not including, its sync, and reports whether it started one. It
-// calls Owner.Seal to collect the buffered batches; later appends go into the next cycle.
+// calls Owner.Seal to collect the buffered batches; later appends go into the next cycle. If the cycle cannot
+// overlap others, StartCycle ends those.
 func (s *Store) StartCycle() bool {
 	if !s.Pending() {
 		return false
 	}
 	if err := s.failure(); err != nil {
-		s.manual.ended = true
-		s.failOwners(err)
+		s.stopManual(err)
 		return false
 	}
-	s.manual.cycle = s.gather()
+	s.confirmDue = s.manualConfirmDue()
+	u := s.gather()
+	if !s.launch(u) {
+		s.runAlone(u)
+		s.manual.cycle = u
+	}
 	return true
 }
 
-// EndCycle syncs the commit cycle that StartCycle began, and notifies the logs' owners.
-func (s *Store) EndCycle() {
-	u := s.manual.cycle
-	if u == nil {
+// SyncCycle writes and syncs the overlapping cycle that has i running cycles before it, if there is one. The cycle is
+// not acknowledged before its EndCycle.
+func (s *Store) SyncCycle(i int) {
+	if i >= len(s.flights) {
 		return
 	}
-	s.manual.cycle = nil
-	if err := s.complete(u); err != nil {
-		s.manual.ended = true
-		if !errors.Is(err, ErrClosed) {
-			s.fail(err)
+	select {
+	case <-s.flights[i].synced:
+	default:
+		u := s.flights[i]
+		s.syncFlight(u)
+		if s.opts.AckOutOfOrder && u.err == nil {
+			u.acknowledge()
 		}
-		s.failOwners(cmp.Or(s.failure(), ErrClosed))
 	}
 }
+
+// EndCycle syncs the oldest commit cycle that StartCycle began, and notifies the logs' owners.
+func (s *Store) EndCycle() {
+	var err error
+	if u := s.manual.cycle; u != nil {
+		s.manual.cycle = nil
+		err = s.complete(u)
+	} else if len(s.flights) > 0 {
+		err = s.land()
+	}
+	if err != nil {
+		s.stopManual(err)
+	}
+}
+
+func (s *Store) stopManual(err error) {
+	s.manual.ended = true
+	s.stopCycles(err)
+}
+
+// writesDirectly reports whether a simulated cycle holds file locks for its direct writes.
+func (s *Store) writesDirectly() bool { return s.manual.cycle != nil && s.manual.cycle.directs > 0 }
 
 // Background runs one step of the background writer, if it has work. It does nothing while a commit cycle
 // writes directly to segments. Such a cycle holds file locks until EndCycle, so the step would block.
 func (s *Store) Background() {
-	if s.manual.cycle != nil && s.directs > 0 {
+	if s.writesDirectly() {
 		return
 	}
 	select {
@@ -81,7 +120,7 @@ func (s *Store) Background() {
 // endDirect prevents a deadlock in simulations (Options.Manual), which have only one goroutine. A commit cycle
 // that writes directly to segments holds file locks. endDirect ends such a cycle, so that the caller can take one.
 func (s *Store) endDirect() {
-	if s.opts.Manual && s.manual.cycle != nil && s.directs > 0 {
+	if s.opts.Manual && s.writesDirectly() {
 		s.EndCycle()
 	}
 }

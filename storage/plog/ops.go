@@ -57,7 +57,7 @@ func (s *Store) submit(o *op) {
 }
 
 // apply runs an operation and, if it changed the log, adds its journal frame to the commit cycle.
-func (s *Store) apply(o *op) {
+func (s *Store) apply(u *activeCycle, o *op) {
 	o.log.mu.Lock()
 	changed, err := o.apply()
 	o.err = err
@@ -65,7 +65,7 @@ func (s *Store) apply(o *op) {
 	if !changed {
 		return
 	}
-	s.addFrame(o.log, journal.Frame{Kind: o.kind, Payload: binary.LittleEndian.AppendUint64(nil, uint64(o.arg))})
+	s.addFrame(u, o.log, journal.Frame{Kind: o.kind, Payload: binary.LittleEndian.AppendUint64(nil, uint64(o.arg))})
 }
 
 // wait blocks until the operation is durable. If ctx is done first, the operation is not canceled.

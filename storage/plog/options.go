@@ -42,6 +42,9 @@ type Options struct {
 	// the remaining logs, as it is for a backlog. Negative disables direct writes. The default is 512 KiB, and
 	// down to 64 KiB on a disk with little bandwidth.
 	DirectBytes int64
+	// CommitDepth is the number of commit cycles that may be in flight together, at most MaxCommitDepth; see
+	// Store.AllowOverlap. The default depends on the measured time of a sync.
+	CommitDepth int
 	// TailBytes is the memory budget for caching the most recent batches of all logs. Default 64 MiB.
 	TailBytes int64
 	// AbortMarkers is the minimum number of recent transaction abort markers that a log keeps in memory.
@@ -92,6 +95,8 @@ type Options struct {
 
 	// NoSync skips every sync. It exists to prove that the crash tests detect missing syncs.
 	NoSync bool
+	// AckOutOfOrder makes SyncCycle acknowledge its cycle at once. It exists to prove that simulations detect that.
+	AckOutOfOrder bool
 	// Manual makes the store start no goroutines, for simulators; see StartCycle.
 	Manual bool
 	// Room is called when the disk is full and Manual is set, instead of waiting for space. It must free disk space.

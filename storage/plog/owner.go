@@ -28,6 +28,7 @@ type Cycle struct {
 	Bytes     int64
 	Batches   int
 	Journal   bool // at least one log's batches went through the journal, not directly to segments
+	Ahead     int  // the number of earlier cycles that were still in flight at SyncStart
 }
 
 // Owner is the partition that appends to a log. Its methods are called from the commit

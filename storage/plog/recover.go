@@ -161,6 +161,9 @@ func (r *recovery) list() error {
 }
 
 func (r *recovery) replay(f *journal.Frame) error {
+	if f.Kind == journal.Confirm {
+		return nil
+	}
 	key := logKey{ID{Topic: f.Topic, Partition: f.Partition}, f.Incarnation}
 	l := r.logs[key]
 	if l == nil {
@@ -423,6 +426,9 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 func (r *recovery) finish(rec journal.Recovered) error {
 	r.s.lsn = rec.NextLSN
 	r.s.journaled.Store(rec.NextLSN)
+	// Damage can cut off frames that the checkpoint covers. The next replay must not skip the frames that get their numbers.
+	r.needsCheckpoint = r.needsCheckpoint || r.c.LSN > rec.NextLSN ||
+		slices.ContainsFunc(r.c.Logs, func(e logEntry) bool { return e.LSN > rec.NextLSN })
 	for _, key := range r.sortedKeys() {
 		if l := r.logs[key]; l.deleting {
 			r.remove(l)

@@ -145,8 +145,8 @@ func (s *Store) beginJournalStall() {
 
 // emptyJournal frees journal files for reuse, by making the background writer move all batches to segments. That
 // writer cannot write the logs that this commit cycle's operations have locked, so emptyJournal writes them itself.
-func (s *Store) emptyJournal() error {
-	for _, o := range s.cycleOps {
+func (s *Store) emptyJournal(ops []*op) error {
+	for _, o := range ops {
 		if !o.unlock {
 			continue
 		}

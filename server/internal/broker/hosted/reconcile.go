@@ -148,6 +148,9 @@ func (h *Replicas) reconcileAll() {
 func (h *Replicas) reconcile(c metadataChanges) {
 	h.store.PersistArrivalTimes(h.meta.Allows(format.ArrivalTimes))
 	h.store.PersistPurgedOffsets(h.meta.Allows(format.PurgedOffsets))
+	if h.meta.Allows(format.OverlappingCycles) {
+		h.store.AllowOverlap()
+	}
 	if h.olderTopics == nil && h.meta.AgreedOn(format.Uploads) {
 		older := metadataChanges{topics: map[domain.TopicID]struct{}{}}
 		h.addAllTopics(&older)

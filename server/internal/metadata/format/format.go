@@ -157,6 +157,8 @@ const (
 	StandbyCuts Feature = 9
 	// SuccessStatus is the parameter success_status of a signed URL. It is not stored, but an older node rejects it.
 	SuccessStatus Feature = 9
+	// OverlappingCycles are version 2 journal files, which an older node cannot open.
+	OverlappingCycles Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.
