@@ -159,7 +159,7 @@ const cachedBufferBytes = 256 << 10
 func (j *Journal) prepareWrites(f *file) {
 	switch uncached := vfs.BypassCache(f.f); {
 	case j.buf != nil:
-	case uncached:
+	case uncached && j.opts.FileBytes > cachedBufferBytes:
 		j.buf = vfs.HugeBuffer()
 	default:
 		j.buf = vfs.AlignedBuffer(int(min(j.opts.FileBytes, cachedBufferBytes)))

@@ -165,13 +165,14 @@ func TestNoSpaceMeanwhile(t *testing.T) {
 		f.add(rec(1, "", value(i, 1000)))
 	}
 	s.StartCycle()
+	u := s.manual.cycle
 	if err := s.Checkpoint(ctx); err != nil {
 		t.Fatal(err)
 	}
 	s.EndCycle()
 	faults.Clear()
-	if l.FlushedOffset() != 13 || s.directs != 0 {
-		t.Fatalf("flushed %d, direct parts %d", l.FlushedOffset(), s.directs)
+	if l.FlushedOffset() != 13 || u.directs != 0 {
+		t.Fatalf("flushed %d, direct parts %d", l.FlushedOffset(), u.directs)
 	}
 	for _, disk := range []*vfs.Mem{fs.CrashLosingAll(), fs.CrashKeepingAll()} {
 		o.FS = disk

@@ -129,6 +129,7 @@ func newCrasher(t *testing.T, seed uint64) *crasher {
 		DirectBytes: 4 << 10, TailBytes: 12 << 10, MaxOpenFiles: 4, MaintenanceInterval: -1, ReserveBytes: -1,
 		MaintenanceRate: -1, Fatal: func(err error) { t.Errorf("seed %d: fatal: %v", seed, err) },
 	}
+	c.o.CommitDepth = []int{4, 1, MaxCommitDepth, 2}[seed%4]
 	c.o.treeFiles = 1 + c.rng.IntN(3)
 	c.o.spacePause = 100 * time.Microsecond
 	c.pauseRate = []float64{0, 0.05, 0.3}[c.rng.IntN(3)]
@@ -175,6 +176,9 @@ func (c *crasher) tryOpen() *Store {
 	s, err := Open(context.Background(), c.o)
 	if err != nil && !isDiskFull(err) {
 		c.fatalf("%v", err)
+	}
+	if err == nil && c.o.CommitDepth > 1 {
+		s.AllowOverlap()
 	}
 	return s
 }

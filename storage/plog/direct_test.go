@@ -30,7 +30,8 @@ func TestManyLogsBypassTheJournal(t *testing.T) {
 				feeders = append(feeders, f)
 			}
 			u, extents := k.s.gather(), 0
-			for _, f := range k.s.frames {
+			k.s.runAlone(u)
+			for _, f := range u.frames {
 				if f.Kind == journal.Extent {
 					extents++
 				}
@@ -64,7 +65,8 @@ func TestBacklogBypassesTheJournal(t *testing.T) {
 	for offset, tc := range []struct{ size, direct int }{{directBytes / 16, 0}, {directBytes / 8, 1}, {directBytes / 8, 0}} {
 		f.add(rec(1, "", value(offset, tc.size)))
 		u := k.s.gather()
-		direct := k.s.directs
+		k.s.runAlone(u)
+		direct := u.directs
 		if err := k.s.complete(u); err != nil || direct != tc.direct {
 			t.Fatalf("offset %d: %d direct writes, want %d; error %v", offset, direct, tc.direct, err)
 		}

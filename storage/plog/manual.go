@@ -54,7 +54,7 @@ func (s *Store) StartCycle() bool {
 // SyncCycle writes and syncs the overlapping cycle that has i running cycles before it, if there is one. The cycle is
 // not acknowledged before its EndCycle.
 func (s *Store) SyncCycle(i int) {
-	if i >= len(s.flights) {
+	if i < 0 || i >= len(s.flights) {
 		return
 	}
 	select {

@@ -60,8 +60,8 @@ func (k *stepper) crash() *vfs.Mem {
 // crashBeforeSegmentSync returns a copy of the disk after a power loss in the current commit cycle, at the
 // point where the journal is synced but the directly written segments are not.
 func (k *stepper) crashBeforeSegmentSync() *vfs.Mem {
-	k.must(k.s.writeJournal())
-	k.s.releaseParts()
+	k.must(k.s.writeJournal(k.s.manual.cycle))
+	k.s.manual.cycle.releaseParts()
 	return k.disk.CrashLosingAll()
 }
 

@@ -28,6 +28,9 @@ type memNode struct {
 type memOp struct {
 	off  int64
 	data []byte
+	// by is the handle of a write after BypassCache. The write counts as in flight until that handle is synced or
+	// closed, so the sync of another handle can overtake it.
+	by *memFile
 }
 
 func (op memOp) apply(image []byte) []byte {
@@ -54,11 +57,19 @@ func resize(b []byte, size int64) []byte {
 	return b
 }
 
-func (n *memNode) sync() {
+func (n *memNode) sync() { n.syncBy(nil) }
+
+// syncBy makes the writes durable, except for those that handles other than f have in flight.
+func (n *memNode) syncBy(f *memFile) {
+	var inFlight []memOp
 	for _, op := range n.writes {
-		n.synced = op.apply(n.synced)
+		if op.by != nil && op.by != f && !op.by.closed {
+			inFlight = append(inFlight, op)
+		} else {
+			n.synced = op.apply(n.synced)
+		}
 	}
-	n.writes = nil
+	n.writes = inFlight
 }
 
 // memFile is an open file of a Mem.
@@ -68,6 +79,7 @@ type memFile struct {
 	name     string
 	readOnly bool
 	closed   bool
+	uncached bool
 	errors   int64 // of the node that were reported here, or came before
 }
 
@@ -129,6 +141,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if n > 0 {
 		f.node.touch(off, off+int64(n))
 		op := memOp{off: off, data: slices.Clone(p[:n])}
+		if f.uncached {
+			op.by = f
+		}
 		f.node.data = op.apply(f.node.data)
 		f.node.writes = append(f.node.writes, op)
 		f.node.modTime = f.m.tick()
@@ -177,13 +192,22 @@ func (f *memFile) Sync() error {
 	if f.closed {
 		return f.fail("sync", fs.ErrClosed)
 	}
-	f.node.sync()
+	f.node.syncBy(f)
 	if f.errors != f.node.errors {
 		f.errors = f.node.errors
 		return f.fail("sync", syscall.EIO)
 	}
 	return nil
 }
+
+func (f *memFile) bypassCache() bool {
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	f.uncached = true
+	return true
+}
+
+func (f *memFile) startWriteback(int64, int64) {}
 
 func (f *memFile) Size() (int64, error) {
 	f.m.mu.RLock()

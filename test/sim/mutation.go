@@ -8,6 +8,8 @@ import "github.com/chroniklog/chronik/server/partition"
 type Mutation struct {
 	// NoSync acknowledges what is not synced.
 	NoSync bool
+	// AckOutOfOrder acknowledges a commit cycle before the earlier cycles are synced.
+	AckOutOfOrder bool
 	// ForgetVotes has every crash lose the raft vote, and no fence tells.
 	ForgetVotes bool
 	// Partition is the core's and the replica's.

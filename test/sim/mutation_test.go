@@ -20,6 +20,7 @@ var mutants = []struct {
 	transactors int
 }{
 	{"sync before the answer", Mutation{NoSync: true}, 0, 20, 0},
+	{"acknowledgments in order", Mutation{AckOutOfOrder: true}, 0, 200, 0},
 	{"raft's fence", Mutation{ForgetVotes: true}, 200, 1500, 0},
 	{"min.insync.replicas", Mutation{Partition: partition.Mutation{NoMinISR: true}}, 0, 100, 0},
 	{"truncation by epoch", Mutation{Partition: partition.Mutation{NoTruncation: true}}, 0, 100, 0},

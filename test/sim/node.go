@@ -205,8 +205,9 @@ func (n *node) start() {
 func (n *node) openStore(d *disk) (*plog.Store, error) {
 	seed := rand.New(rand.NewPCG(n.w.rng.Uint64(), 1))
 	store, err := plog.Open(context.Background(), plog.Options{
-		FS: d, Dir: "data", Manual: true, NoSync: n.w.o.Mutation.NoSync,
-		Now: func() time.Time { return time.UnixMilli(n.wall()) }, Monotonic: func() time.Duration { return n.w.now },
+		FS: d, Dir: "data", Manual: true, NoSync: n.w.o.Mutation.NoSync, AckOutOfOrder: n.w.o.Mutation.AckOutOfOrder,
+		CommitDepth: n.w.profile.commitDepth,
+		Now:         func() time.Time { return time.UnixMilli(n.wall()) }, Monotonic: func() time.Duration { return n.w.now },
 		Random:           reader64{seed},
 		JournalFileBytes: 64 << 10, MaxUnwritten: 1 << 20, WriteBehindBytes: 8 << 10, CheckpointBytes: 128 << 10,
 		DirectBytes: n.w.profile.directBytes, TailBytes: 24 << 10, ReserveBytes: -1, MaintenanceInterval: -1, MaintenanceRate: -1,
@@ -214,6 +215,7 @@ func (n *node) openStore(d *disk) (*plog.Store, error) {
 	})
 	if err == nil {
 		store.PersistPurgedOffsets(true)
+		store.AllowOverlap()
 	}
 	return store, err
 }
@@ -286,20 +288,20 @@ func (n *node) pump() {
 	}
 }
 
-// beginCycle starts a commit cycle, whose sync takes its time.
+// beginCycle starts a commit cycle, whose sync takes its time. Overlapping cycles reach the disk in any order.
 func (n *node) beginCycle() {
+	n.planned.cycle = false
 	if !n.store.StartCycle() {
-		n.planned.cycle = false
 		return
 	}
 	d := between(n.w.rng, 200*time.Microsecond, 4*time.Millisecond)
 	if n.w.chance(n.w.net.slow) {
 		d = between(n.w.rng, 10*time.Millisecond, 600*time.Millisecond)
 	}
-	n.after(d+n.syncDelay, func() {
-		n.planned.cycle = false
-		n.endCycle()
-	})
+	if n.store.Running() > 1 && n.w.chance(0.5) {
+		n.after(between(n.w.rng, 0, d), func() { n.store.SyncCycle(n.store.Running() - 1) })
+	}
+	n.after(d+n.syncDelay, n.endCycle)
 }
 
 func b64(b bool) int64 {

@@ -1,10 +1,15 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/chroniklog/chronik/storage/plog"
+)
 
 // profile has the settings and the workload of a run. Each run draws its own,
 // because one average mix would never reach the states that need an extreme.
 type profile struct {
+	commitDepth               int // of plog.Options
 	minISR                    int
 	directBytes, segmentBytes int64
 	deleteRetention           time.Duration
@@ -49,6 +54,7 @@ func (w *world) drawProfile() {
 		rounds:          1 + w.rng.IntN(mostRounds),
 		faultPause:      700 * time.Millisecond,
 		crashSeries:     4,
+		commitDepth:     pick(w, 1, 2, 4, plog.MaxCommitDepth),
 	}
 	switch {
 	case w.o.Nodes == 1: // restarts are quick without an election

@@ -164,7 +164,7 @@ func (n *node) unfollow(p *part) {
 func (n *node) discard(p *part) {
 	if p.replica != nil {
 		n.w.note("discard", n.id, int64(p.number))
-		for again := true; again; again = n.store.StartCycle() {
+		for again := true; again; again = n.store.Running() > 0 || n.store.StartCycle() {
 			n.store.EndCycle()
 		}
 		kept := n.background[:0]
