@@ -21,6 +21,11 @@ type Files struct {
 
 	pages [cachedPages]atomic.Pointer[cachedPage]
 
+	// These fields belong to mapped.go.
+	recent    [recentFiles]atomic.Pointer[Handle] // by the number of a segment
+	mapped    atomic.Int64                        // the cost of all windows
+	maxMapped int64
+
 	mu   sync.Mutex
 	open map[string]*Handle
 	idle list.List // of *Handle without users, least recently used first
@@ -41,7 +46,7 @@ type Files struct {
 // reports a write-back error to who has the file open. lazy leaves that out,
 // for who syncs by a vfs.Tree, which hears of those errors too; see SyncAllBy.
 func NewFiles(fs vfs.FS, max int, lazy bool, fail func(error)) *Files {
-	return &Files{fs: fs, max: max, lazy: lazy, fail: fail, open: map[string]*Handle{}, left: map[string]uint64{}}
+	return &Files{fs: fs, max: max, lazy: lazy, fail: fail, open: map[string]*Handle{}, left: map[string]uint64{}, maxMapped: mappedLimit(fs)}
 }
 
 // SyncAllBy tells how to sync all files at once; it is for lazy Files, before
@@ -109,6 +114,8 @@ type Handle struct {
 	f     vfs.File
 	err   error
 	dirty atomic.Bool // written since the last Sync
+
+	windows windows
 
 	// Guarded by Files.mu.
 	users  int
@@ -203,7 +210,7 @@ func (h *Handle) close() {
 	if h.dirty.Load() && !h.forgot && !h.files.lazy {
 		err = vfs.SyncFailed(h.name, h.f.Sync())
 	}
-	if err = errors.Join(err, h.f.Close()); err != nil {
+	if err = errors.Join(err, h.closeFile()); err != nil {
 		h.files.fail(err)
 	}
 }
@@ -228,6 +235,8 @@ func (c *Files) Forget(name string) {
 	c.mu.Unlock()
 	if idle {
 		h.close()
+	} else {
+		h.withoutWindows(nil) // Another file may get the name while this Handle is still in use.
 	}
 }
 
@@ -262,7 +271,7 @@ func (c *Files) Close() error {
 	c.mu.Unlock()
 	var errs []error
 	for _, h := range idle {
-		errs = append(errs, h.f.Close())
+		errs = append(errs, h.closeFile())
 	}
 	return errors.Join(errs...)
 }

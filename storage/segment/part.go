@@ -48,18 +48,13 @@ func (s *Segment) ReadPart(files *Files, dst []byte, offset int64, at int) []byt
 	if err != nil {
 		return nil
 	}
-	f, err := files.Get(s.Name)
-	if err != nil {
-		return nil
-	}
-	defer f.Release()
 	room, _ := scratches.Get().(*scratch)
 	defer scratches.Put(room)
 	var buf []byte
 	for pos, ahead := max(int64(e.Pos), HeaderBytes), int64(record.HeaderLen); pos < s.End.Pos; {
 		if len(buf) < record.HeaderLen {
 			buf = room[:min(ahead, s.End.Pos-pos)]
-			err = readFull(f, buf, pos)
+			err = s.readCached(files, buf, pos)
 		}
 		h, bad := record.ParseHeader(buf)
 		switch {
@@ -76,7 +71,7 @@ func (s *Segment) ReadPart(files *Files, dst []byte, offset int64, at int) []byt
 		}
 		dst = dst[:min(len(dst), record.HeaderLen+h.Size()-at)]
 		part := dst[copy(dst, buf[:record.HeaderLen]):]
-		if copy(part, buf[min(at, len(buf)):]) < len(part) && readFull(f, part, pos+int64(at)) != nil {
+		if copy(part, buf[min(at, len(buf)):]) < len(part) && s.readCached(files, part, pos+int64(at)) != nil {
 			return nil
 		}
 		return dst

@@ -1,10 +1,6 @@
 package segment
 
-import (
-	"fmt"
-
-	"github.com/chroniklog/chronik/storage/vfs"
-)
+import "fmt"
 
 // Renew makes durable what another process has written between a mark and the
 // segment's end, and may have failed to sync: it writes the same bytes again,
@@ -33,7 +29,7 @@ func (s *Segment) Renew(files *Files, from Mark) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if err := vfs.DropCache(f.f, at, s.End.Pos-at); err != nil {
+	if err := f.dropCache(at, s.End.Pos-at); err != nil {
 		return err
 	}
 	end, err := Walk(f, from, s.End.Pos, s.Sparse, nil)

@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"github.com/chroniklog/chronik/storage/record"
-	"github.com/chroniklog/chronik/storage/vfs"
 )
 
 // Damage is a part of a segment that has no valid batch. The batches that were written there had offsets
@@ -180,7 +179,7 @@ func (v *surveyor) batchAt(pos, above int64) (record.Header, bool) {
 // DropCache makes the next read of the synced batches come from the disk, where the file system allows that.
 func (s *Segment) DropCache(files *Files) {
 	if f, err := files.Get(s.Name); err == nil { // otherwise the read reports the error
-		_ = vfs.DropCache(f.f, 0, s.Synced.Pos)
+		_ = f.dropCache(0, s.Synced.Pos)
 		f.Release()
 	}
 }
