@@ -6,7 +6,7 @@ import (
 )
 
 // maxCacheBytes limits the cache of pages. The system caches the files too, so a miss costs only a system call.
-const maxCacheBytes = 64 << 20
+const maxCacheBytes = 256 << 20
 
 // cacheSlot holds the page that was last read of those that map to it.
 type cacheSlot struct {

@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// partBytes is the first guess for the size of a record.
+// partBytes is the first guess for the size of a record. Later guesses are at most twice the previous record.
 const partBytes = 1 << 10
 
 // fetcher reads the records of hits. It decodes a batch once for all its hits, if they come in the order of the log.
@@ -20,6 +20,7 @@ type fetcher struct {
 	rest     []byte // the batches after the reader's
 	decoded  bool   // record belongs to the reader's batch
 	loads    int    // reads of whole batches
+	spare    int    // the bytes at the end of part that the next record is unlikely to need
 	part     [record.HeaderLen + partBytes]byte
 }
 
@@ -53,7 +54,7 @@ func (l *lookup) fetch(ctx context.Context, h hit, ahead int) (found bool, err e
 
 // fetchPart reads only the record. If that fails for any reason, a read of the whole batch decides.
 func (l *lookup) fetchPart(h hit) bool {
-	b := l.x.log.ReadPart(l.part[:], h.offset, h.at(), l.hideAborted)
+	b := l.x.log.ReadPart(l.part[:len(l.part)-l.spare], h.offset, h.at(), l.hideAborted)
 	header, err := record.ParseHeader(b)
 	if err != nil {
 		return false
@@ -63,6 +64,7 @@ func (l *lookup) fetchPart(h hit) bool {
 		return false
 	}
 	size := record.HeaderLen + n + int(length)
+	l.spare = max(partBytes-2*(size-record.HeaderLen), 0)
 	if size > len(b) {
 		b = l.x.log.ReadPart(make([]byte, size), h.offset, h.at(), l.hideAborted)
 	}

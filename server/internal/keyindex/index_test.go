@@ -128,6 +128,23 @@ func TestCostOfAnIndex(t *testing.T) {
 	}
 }
 
+func TestResultOutlivesLaterReads(t *testing.T) {
+	for _, records := range []int{200, 2000} { // The larger result is not copied.
+		f := newFixture(t, plog.Config{}, Tuning{})
+		f.load(records, 4)
+		read := func(key string) []byte {
+			batches, err := f.x.Read(t.Context(), Query{Key: []byte(key), To: f.EndOffset(), MaxBytes: 1 << 20})
+			f.must(err)
+			return batches
+		}
+		first := read("1")
+		want := string(first)
+		if second := read("2"); string(first) != want || string(second) == want || len(first) > maxKeptBytes != (records == 2000) {
+			t.Errorf("a result of %d bytes has changed, or does not test its case", len(first))
+		}
+	}
+}
+
 func TestIndexShrinksWithCompaction(t *testing.T) {
 	f := newFixture(t, plog.Config{SegmentBytes: 64 << 10, Compact: true}, Tuning{RunRecords: 1000})
 	f.load(50_000, 100)

@@ -5,7 +5,12 @@ import (
 	"context"
 	"errors"
 	"math"
+
+	"github.com/chroniklog/chronik/storage/record"
 )
+
+// maxKeptBytes limits the buffers that a pooled lookup keeps for a result.
+const maxKeptBytes = 16 << 10
 
 var (
 	// errGap means that a gap has neither a file nor a tail.
@@ -22,7 +27,9 @@ type lookup struct {
 	hideAborted bool
 	drops       int // of unreadable files
 
-	hits []hit
+	hits    []hit
+	builder *record.Builder
+	out     []byte // the result of a Read
 	fetcher
 }
 
@@ -42,6 +49,9 @@ func (l *lookup) end(err error) error {
 		err = errTruncated
 	}
 	l.x, l.fetcher = nil, fetcher{}
+	if l.out = l.out[:0]; cap(l.out) > maxKeptBytes {
+		l.builder, l.out = nil, nil
+	}
 	x.set.lookups.Put(l)
 	return err
 }

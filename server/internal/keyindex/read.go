@@ -43,10 +43,11 @@ func (x *Index) Read(ctx context.Context, q Query) ([]byte, error) {
 	if x.log.Bounds().Start > q.From { // the caller's scan reports the trim
 		r.out, r.written = nil, r.From
 	}
+	batches := r.takeResult()
 	if err := r.end(err); err != nil {
 		return nil, err
 	}
-	return record.AppendHole(r.out, r.written, r.From, -1), nil
+	return batches, nil
 }
 
 // keyRead is one call of Read. Its From moves past the offsets that it has searched.
@@ -54,9 +55,16 @@ type keyRead struct {
 	*lookup
 	Query
 	hash    uint32
-	builder *record.Builder
-	out     []byte
 	written int64 // the offset after out
+}
+
+// takeResult returns out and its final empty batch in memory that no later lookup uses.
+func (r *keyRead) takeResult() []byte {
+	r.out = record.AppendHole(r.out, r.written, r.From, -1)
+	if cap(r.out) > maxKeptBytes {
+		return r.out
+	}
+	return append([]byte(nil), r.out...)
 }
 
 func (r *keyRead) full() bool { return len(r.out) >= max(r.MaxBytes, 1) || r.loads >= maxLoads }
