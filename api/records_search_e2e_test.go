@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httputil"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,6 +40,40 @@ func orders(t testing.TB, n *servertest.Node) {
 	} {
 		what := fmt.Sprintf("POST /v1/topics/orders/records?timestamp=%d%s", 1797465600000+1000*i, r.key)
 		call(t, n, what, []byte(r.value)).want(http.StatusCreated)
+	}
+}
+
+// Each request has a new connection. Pragma makes the listener hand that connection to net/http.
+func TestKeyPagesAreTheSameOnTheFastPath(t *testing.T) {
+	n := servertest.Start(t)
+	orders(t, n)
+	call(t, n, "POST /v1/topics/orders/records?key=large", bytes.Repeat([]byte("x"), 300_000)).want(http.StatusCreated)
+	client := &http.Client{Transport: &http.Transport{}}
+	get := func(query, header string) string {
+		defer client.CloseIdleConnections()
+		r := request(t, n, "GET /v1/topics/orders/records?"+query, nil)
+		r.Header.Set(header, "x")
+		resp, err := client.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		resp.Header.Del("Date")
+		dump, err := httputil.DumpResponse(resp, false)
+		body, bodyErr := io.ReadAll(resp.Body)
+		if err != nil || bodyErr != nil {
+			t.Fatal(err, bodyErr)
+		}
+		return regexp.MustCompile(`"trace_id":"\w+"`).ReplaceAllString(string(dump)+string(body), "")
+	}
+	for query, want := range map[string]string{
+		"key=u1&from=earliest&value=json": `"total":7000`, "key=u2&isolation=read_uncommitted&tail=5&max_bytes=1000": `"key":"u2"`,
+		"key=u1&timestamp=1797465600001": `"records":[]`, "key=large&value=decoded": `"key":"large"`, "key=u1&until=never": "400 Bad Request",
+	} {
+		get(query, "X-Any") // The first read builds the index.
+		if fast, slow := get(query, "X-Any"), get(query, "Pragma"); fast != slow || !strings.Contains(fast, want) {
+			t.Errorf("%s:\n%.1000s\nnet/http responds with\n%.1000s", query, fast, slow)
+		}
 	}
 }
 

@@ -73,12 +73,12 @@ const (
 	ackPattern     = "/v1/queues/{queue}/ack"
 )
 
-// shortcut runs before the router. It routes single-record requests and those of workers, by far the most frequent
-// ones, without the copy of the request that the router allocates. The schema registry has a router of its own.
+// shortcut runs before the router. It routes the most frequent requests, which are for single records, for a topic's
+// records or from workers, without the copy of the request that the router allocates. The schema registry has a router of its own.
 type shortcut struct {
 	router               http.Handler
 	produce, record, key http.Handler
-	receive, ack         http.Handler
+	page, receive, ack   http.Handler
 	registry             http.Handler
 }
 
@@ -92,6 +92,8 @@ func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.key.ServeHTTP(w, r)
 	case reads:
 		s.record.ServeHTTP(w, r)
+	case readsTopic(r):
+		s.page.ServeHTTP(w, r)
 	case WorksOnQueue(r) && strings.HasSuffix(r.URL.Path, "/ack"):
 		s.ack.ServeHTTP(w, r)
 	case WorksOnQueue(r):
@@ -123,6 +125,11 @@ func SingleRecord(r *http.Request) bool {
 func WorksOnQueue(r *http.Request) bool {
 	_, _, ok := request.WorkerPath(r.URL.Path)
 	return ok && r.Method == http.MethodPost && r.URL.RawPath == ""
+}
+
+func readsTopic(r *http.Request) bool {
+	_, ok := request.ProducePath(r.URL.Path)
+	return ok && r.Method == http.MethodGet && r.URL.RawPath == ""
 }
 
 func readsRecord(r *http.Request) (request.RecordPath, bool) {
@@ -203,6 +210,8 @@ func (s *Server) router(d Deps) http.Handler {
 			front.record = h
 		case "GET " + keyPattern:
 			front.key = h
+		case "GET " + producePattern:
+			front.page = h
 		case "POST " + receivePattern:
 			front.receive = h
 		case "POST " + ackPattern:
@@ -277,17 +286,20 @@ func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 // ReadsKeyPage reports whether r asks for a JSON page of one key's records, without waiting for any. Like
 // SingleRecord, it needs neither a flush nor the detection of a disconnect.
 func ReadsKeyPage(r *http.Request) bool {
-	path, isTopic := strings.CutPrefix(r.URL.Path, "/v1/topics/")
-	if _, rest, _ := strings.Cut(path, "/"); r.Method != http.MethodGet || !isTopic || rest != "records" || r.URL.RawPath != "" {
+	if !readsTopic(r) {
 		return false
 	}
 	hasKey := false
 	for param := range strings.SplitSeq(r.URL.RawQuery, "&") {
-		name, _, _ := strings.Cut(param, "=")
-		if name != "key" && name != "limit" && name != "order" && name != "cursor" && param != "format=json" {
-			return false
+		switch name, _, _ := strings.Cut(param, "="); name {
+		case "key":
+			hasKey = true
+		case "cursor", "from", "timestamp", "tail", "until", "order", "limit", "max_bytes", "isolation", "value", "topic_id", "key_schema":
+		default: // Any other name may ask for a stream, perhaps in escaped form.
+			if param != "format=json" {
+				return false
+			}
 		}
-		hasKey = hasKey || name == "key"
 	}
 	accept := strings.Join(r.Header["Accept"], ",")
 	return hasKey && (accept == "" || accept == "*/*" || accept == "application/json")

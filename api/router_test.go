@@ -66,7 +66,7 @@ func TestShortcutAgreesWithTheRouter(t *testing.T) {
 	}
 }
 
-// Reads of one record take the shortcut with the parameters that the router would find, and use the fast path.
+// Reads take the shortcut with the parameters that the router would find. Reads of one record also use the fast path.
 func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
 	handler := func(route string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -80,7 +80,8 @@ func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
 	mux := chi.NewRouter()
 	mux.Get(recordPattern, handler("record"))
 	mux.Get(keyPattern, handler("key"))
-	front := &shortcut{router: mux, record: handler("record"), key: handler("key")}
+	mux.Get(producePattern, handler("page"))
+	front := &shortcut{router: mux, record: handler("record"), key: handler("key"), page: handler("page")}
 	segments := []string{"keys", "partitions", "records", "0", "a%2Fb", "a%20b%25", ".."}
 	var try func(path string, depth int)
 	try = func(path string, depth int) {
@@ -88,7 +89,8 @@ func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
 			r, want, got := httptest.NewRequest("GET", path, nil), httptest.NewRecorder(), httptest.NewRecorder()
 			mux.ServeHTTP(want, r)
 			front.ServeHTTP(got, r)
-			if got.Body.String() != want.Body.String() || SingleRecord(r) != (want.Code == http.StatusOK) {
+			single := want.Code == http.StatusOK && !strings.HasPrefix(want.Body.String(), "page")
+			if got.Body.String() != want.Body.String() || SingleRecord(r) != single {
 				t.Fatalf("%s: %q, fast path %v; the router says %q", path, got.Body, SingleRecord(r), want.Body)
 			}
 		}
@@ -99,6 +101,23 @@ func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
 	try("/v1/topics", 3)
 	try("/v1/topics/t/partitions", 4)
 	try("/v1/topics/a%2Fb/keys", 2)
+}
+
+// The fast path cannot flush, so it must get no request that might be for a stream.
+func TestOnlyKeyPagesTakeTheFastPath(t *testing.T) {
+	for query, want := range map[string]bool{
+		"key=k": true, "format=json&from=earliest&key=k&limit=1&value=decoded": true, "key=k&isolation=read_uncommitted&tail=5": true,
+		"": false, "from=earliest": false, "key=k&follow": false, "key=k&%66ollow=true": false, "key=k&wait=5": false,
+		"key=k&format=sse": false, "key=k&format=json&format=ndjson": false,
+	} {
+		r := httptest.NewRequest("GET", "/v1/topics/t/records?"+query, nil)
+		if ReadsKeyPage(r) != want {
+			t.Errorf("%q: want %v", query, want)
+		}
+		if r.Header.Set("Accept", "text/event-stream"); ReadsKeyPage(r) {
+			t.Errorf("%q: an event stream takes the fast path", query)
+		}
+	}
 }
 
 // A worker's requests take the shortcut with the parameters that the router would find, and use the fast path.

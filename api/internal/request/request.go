@@ -154,7 +154,7 @@ func ParseRecordPath(path string) (p RecordPath, ok bool) {
 
 func isSegment(s string) bool { return s != "" && strings.IndexByte(s, '/') < 0 }
 
-// unroutedParam returns a path parameter of a single-record request or a worker's, which bypass chi.
+// unroutedParam returns a path parameter of a request that has bypassed chi.
 func unroutedParam(r *http.Request, name string) string {
 	if queue, _, ok := WorkerPath(r.URL.Path); ok {
 		if name != "queue" {
@@ -162,8 +162,10 @@ func unroutedParam(r *http.Request, name string) string {
 		}
 		return queue
 	}
-	if r.Method == http.MethodPost {
-		topic, _ := ProducePath(r.URL.Path)
+	if topic, ok := ProducePath(r.URL.Path); ok {
+		if name != "topic" {
+			return ""
+		}
 		return topic
 	}
 	p, _ := ParseRecordPath(r.URL.Path)
