@@ -24,8 +24,8 @@ type watchTarget struct {
 }
 
 // Watch calls changed after each change of the partition's high watermark, log start or
-// leader, until cancel is called. Calls may be combined or spurious. changed must not block or
-// call the broker. Unlike Subscribe, Watch continues when a replica moves or falls behind.
+// leader, and after Draining is closed, until cancel is called. Calls may be combined or spurious. changed
+// must not block or call the broker. Unlike Subscribe, Watch continues when a replica moves or falls behind.
 // Retention need not cause a call.
 func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), err error) {
 	e, part, err := b.cache.Partition(topic, p)
@@ -97,6 +97,7 @@ func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, tar
 		case <-metadata:
 		case <-isolated:
 		case <-b.draining:
+			w.Notify()
 			return
 		}
 		if resting {

@@ -37,6 +37,28 @@ func TestWatchReportsItsPartition(t *testing.T) {
 	}
 }
 
+// Live streams wait for nothing but this call.
+func TestWatchReportsAShutdown(t *testing.T) {
+	b := newBroker(t, nil)
+	mustCreate(t, b, TopicSpec{Name: "t", Partitions: 1})
+	changed := make(chan struct{}, 1)
+	cancel, err := b.Watch("t", 0, func() {
+		if wake.Closed(b.Draining()) {
+			wake.Signal(changed)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cancel()
+	b.Drain()
+	select {
+	case <-changed:
+	case <-time.After(20 * time.Second):
+		t.Error("the watch has not reported the shutdown")
+	}
+}
+
 // A node without a replica learns of changes only from the leader's await.
 func TestAwaitEndsWhenTheTopicIsDeleted(t *testing.T) {
 	b := newBroker(t, nil)

@@ -40,9 +40,12 @@ func (c *changeSet) notifyAll() {
 	c.signal()
 }
 
-func (c *changeSet) signal() {
+func (c *changeSet) signal() { signal(c.wake) }
+
+// signal does nothing if wake already holds a signal.
+func signal(wake chan<- struct{}) {
 	select {
-	case c.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }

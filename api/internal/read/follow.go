@@ -27,20 +27,27 @@ type following struct {
 // Idle is the wait of a live stream after an empty round. It returns at least once per interval.
 // The first call only subscribes and does not wait: the next round must follow the subscription,
 // or a signal could be lost. After a wait, new partitions join the read, and a deleted topic is an error.
+//
+// The end of the first call's ctx and a shutdown may each end only one wait, so the caller checks both before every call.
 func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool, err error) {
 	f := r.follow
 	if f == nil {
-		return false, r.startFollowing(interval)
+		return false, r.startFollowing(ctx, interval)
 	}
 	if r.Done() { // the round has passed the last records without reading them
 		return false, nil
 	}
 	r.search.release()
 	r.Release()
-	_, _ = r.sleep(ctx, f.due, nil) // fails only for a group
+	if r.engine.Broker.watcher != nil && r.changes.matches == nil {
+		// Watch signals a shutdown too. A select would lock each of its channels twice per event, and all streams share some.
+		<-r.changes.wake
+	} else {
+		_, _ = r.sleep(ctx, f.due, nil) // fails only for a group
+	}
 	select {
 	case <-f.due:
-		f.due = r.engine.alarms.within(interval)
+		f.due = r.engine.alarms.within(interval, r.changes.wake)
 		for range min(recheckPartitions, len(r.parts)) {
 			if !r.changes.parked(f.rechecked) {
 				r.changes.mark(f.rechecked)
@@ -55,12 +62,14 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 	return true, r.checkTopics()
 }
 
-func (r *Reader) startFollowing(interval time.Duration) error {
+func (r *Reader) startFollowing(ctx context.Context, interval time.Duration) error {
 	if err := r.subscribe(); err != nil {
 		return err
 	}
 	r.ahead.release()
-	r.follow = &following{due: r.engine.alarms.within(interval)}
+	stop := context.AfterFunc(ctx, r.changes.signal)
+	r.changes.cancels = append(r.changes.cancels, func() { stop() })
+	r.follow = &following{due: r.engine.alarms.within(interval, r.changes.wake)}
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -183,6 +184,28 @@ func TestStreamLosesNoChange(t *testing.T) {
 	if got := s.wake(); !slices.Equal(got, []string{"before the subscription", "b"}) {
 		t.Errorf("after a partition was added: got %q", got)
 	}
+}
+
+func TestIdleEndsWithEachIntervalAndWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logs, e := newWatchedLogs(1)
+		opts := DefaultOptions()
+		opts.Live = true
+		topic, _ := logs.Topic("t")
+		r, err := e.Open(t.Context(), opts, topic)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+		defer cancel()
+		began := time.Now()
+		for _, want := range []time.Duration{0, time.Minute, 2 * time.Minute, 150 * time.Second} {
+			if _, err := r.Idle(ctx, time.Minute); err != nil || time.Since(began) > want || time.Since(began) < want-want/16 {
+				t.Errorf("%v after %s, want %s", err, time.Since(began), want)
+			}
+		}
+	})
 }
 
 func TestStreamThatIsNeverIdleGetsAddedPartitions(t *testing.T) {

@@ -2,6 +2,7 @@
 package watch
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,8 +20,9 @@ type isolatedChecks struct {
 // Watch passes the changes of a partition to all of its readers on this node. It has
 // one subscription to the local replica, or else one long poll of the leader.
 type Watch struct {
-	mu        sync.Mutex
-	listeners map[*func()]struct{}
+	mu sync.Mutex
+	// listeners are mostly in the order of their arrival. Their memory is too, so thousands run faster in that order.
+	listeners []*listener
 	running   bool
 	used      bool          // a listener has left during this interval
 	grace     time.Duration // while the watch rests: how long it may do so without listeners
@@ -30,25 +32,36 @@ type Watch struct {
 	Isolated isolatedChecks
 }
 
+type listener struct {
+	changed func()
+	index   int // in Watch.listeners; -1 after cancel
+}
+
 // Listen has Notify call changed until cancel is called. If the watch is stopped, it first calls start, which must
 // begin to call Notify and EndInterval.
 func (w *Watch) Listen(changed, start func()) (cancel func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.running {
-		w.running, w.listeners = true, make(map[*func()]struct{})
+		w.running = true
 		start()
 	}
 	if w.deserted != nil {
 		w.deserted.Stop()
 		w.deserted = nil
 	}
-	w.listeners[&changed] = struct{}{}
+	l := &listener{changed, len(w.listeners)}
+	w.listeners = append(w.listeners, l)
 	w.Reads.readers.Store(int32(len(w.listeners)))
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.listeners, &changed)
+		if l.index < 0 {
+			return
+		}
+		last := len(w.listeners) - 1
+		w.listeners[l.index], w.listeners[last].index = w.listeners[last], l.index
+		w.listeners, l.index = slices.Delete(w.listeners, last, last+1), -1
 		w.Reads.readers.Store(int32(len(w.listeners)))
 		w.used = true
 		if len(w.listeners) == 0 && w.grace > 0 && w.deserted == nil {
@@ -65,8 +78,8 @@ func (w *Watch) Notify() {
 	w.Reads.noteChange()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for changed := range w.listeners {
-		(*changed)()
+	for _, l := range w.listeners {
+		l.changed()
 	}
 }
 

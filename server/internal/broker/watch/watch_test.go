@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -37,5 +38,27 @@ func checkRest(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	if !wake.Closed(rest) || w.Rest(time.Second) != nil {
 		t.Error("a watch without listeners rests instead of ending")
+	}
+}
+
+func TestListenersAreNotifiedUntilTheyCancel(t *testing.T) {
+	var w Watch
+	var notified []int
+	cancels := make([]func(), 20)
+	for i := range cancels {
+		cancels[i] = w.Listen(func() { notified = append(notified, i) }, func() {})
+	}
+	w.Notify()
+	if len(notified) != len(cancels) || !slices.IsSorted(notified) {
+		t.Errorf("notified %v, want the order of arrival", notified)
+	}
+	want := notified
+	for _, i := range []int{3, 19, 3, 17, 0, 18, 19} { // also twice, the last listener, and listeners that have moved
+		cancels[i]()
+		want, notified = slices.DeleteFunc(want, func(n int) bool { return n == i }), nil
+		w.Notify()
+		if slices.Sort(notified); !slices.Equal(notified, want) {
+			t.Fatalf("after %d has canceled: notified %v, want %v", i, notified, want)
+		}
 	}
 }
