@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -137,6 +138,11 @@ func (d *dispatcher) run(running, requests context.Context) {
 		select {
 		case r := <-d.finished:
 			d.finish(r)
+			if d.load.requests > 0 {
+				// A sender's result wakes this goroutine ahead of the other senders. Yielding lets those
+				// with a response report too, so that one call to the leader replaces all their records.
+				runtime.Gosched()
+			}
 			for range len(d.finished) {
 				d.finish(<-d.finished)
 			}
