@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,12 +78,12 @@ func parseURL(rawURL string) (host string, port uint16, err error) {
 	if u.User != nil {
 		return "", 0, denied("the URL must not contain a user name or password; set push.authorization instead")
 	}
-	text := u.Port()
-	if text == "" {
-		text = map[string]string{"http": "80", "https": "443"}[u.Scheme]
-	}
-	port, err = parsePort(text)
+	port, err = parsePort(portOf(u))
 	return u.Hostname(), port, err
+}
+
+func portOf(u *url.URL) string {
+	return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 }
 
 func parsePort(text string) (uint16, error) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // fakeNetwork resolves names from a table and records dials. It opens no socket.
@@ -114,13 +115,12 @@ func TestEachConnectionIsChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	transport := newTransport(policy)
-	if transport.Proxy != nil {
-		t.Fatal("the transport may use a proxy")
-	}
+	t.Setenv("HTTP_PROXY", "http://proxy.test") // the dials below show that it is ignored
 	post := func() error {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://hook.test/", nil)
-		_, err := transport.RoundTrip(req)
-		return err
+		x := &exchange{req: req, origin: origin{"http", "hook.test"}, deadline: time.Now().Add(time.Minute)}
+		transport.take(x)
+		return x.err
 	}
 
 	network.names["hook.test"] = "127.0.0.1"

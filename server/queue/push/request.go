@@ -93,7 +93,7 @@ func (s *Service) post(req *http.Request, timeout time.Duration, secrets credent
 	body := s.bodies.Get().(*responseBody)
 	defer s.bodies.Put(body)
 	began := time.Now()
-	resp, failure := roundTrip(s.transport, req, timeout, body)
+	resp, failure := s.transport.roundTrip(req, timeout, body)
 	a.DurationMs = time.Since(began).Milliseconds()
 	if resp != nil {
 		a.Status, failure = int32(resp.StatusCode), responseFailure(resp, s.o.Now())

@@ -65,7 +65,7 @@ type topics interface {
 type Service struct {
 	o         Options
 	topics    topics
-	transport *http.Transport
+	transport *transport
 	metrics   metrics
 	budget    budget
 	history   *history.Store
@@ -111,7 +111,7 @@ func (s *Service) stopDelivery(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	defer s.transport.CloseIdleConnections()
+	defer s.transport.close()
 	s.stop()
 	stopped := make(chan struct{})
 	go func() {

@@ -18,7 +18,7 @@ import (
 )
 
 // pipeTransport returns a transport whose connections are pipes to serve.
-func pipeTransport(t *testing.T, serve func(net.Conn)) *http.Transport {
+func pipeTransport(t *testing.T, serve func(net.Conn)) *transport {
 	policy, err := NewPolicy([]string{"example.com"}, func() []string { return nil }, Network{
 		Resolve: func(context.Context, string) ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
@@ -87,15 +87,15 @@ func TestRequestsEndWithinTheTimeout(t *testing.T) {
 							time.Sleep(timeout / 10)
 						}
 					})
-					transport.TLSClientConfig = clientTLS.Clone()
-					transport.TLSClientConfig.Time = func() time.Time { return serverTLS.Certificates[0].Leaf.NotBefore }
+					transport.tls = clientTLS.Clone()
+					transport.tls.Time = func() time.Time { return serverTLS.Certificates[0].Leaf.NotBefore }
 					req, _ := http.NewRequest(http.MethodPost, scheme+"://example.com", bytes.NewReader(make([]byte, 64<<10)))
 					began, status := time.Now(), 0
-					resp, failure := roundTrip(transport, req, timeout, new(responseBody))
+					resp, failure := transport.roundTrip(req, timeout, new(responseBody))
 					if resp != nil {
 						status = resp.StatusCode
 					}
-					limit := timeout + closeNotifyTimeout
+					limit := timeout + lastWriteTimeout
 					if took := time.Since(began); took > limit || status != tc.status || (resp == nil) != (failure.Reason != "") {
 						t.Errorf("status %d and %+v after %s", status, failure, took)
 					}
@@ -123,7 +123,7 @@ func TestCertificatesAreVerified(t *testing.T) {
 	}
 	transport := newTransport(policy)
 	req, _ := http.NewRequest(http.MethodPost, s.URL, nil)
-	if _, failure := roundTrip(transport, req, time.Minute, new(responseBody)); !strings.Contains(failure.Reason, "certificate is not trusted") {
+	if _, failure := transport.roundTrip(req, time.Minute, new(responseBody)); !strings.Contains(failure.Reason, "certificate is not trusted") {
 		t.Errorf("%+v", failure)
 	}
 }
@@ -134,7 +134,7 @@ func TestCloseDoesNotWaitForAStuckDispatcher(t *testing.T) {
 		defer close(stuck)
 		var aborted time.Duration
 		s := &Service{
-			o: Options{Logger: slog.New(slog.DiscardHandler)}, transport: new(http.Transport),
+			o: Options{Logger: slog.New(slog.DiscardHandler)}, transport: new(transport),
 			stop: func() {}, abort: func() { aborted = time.Since(began) },
 		}
 		s.wg.Go(func() { <-stuck })
