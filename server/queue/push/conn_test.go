@@ -169,6 +169,22 @@ func TestRequestSkipsAConnectionThatHasJustEnded(t *testing.T) {
 	})
 }
 
+// A waiting request would take the surplus response for its own.
+func TestConnectionWithSurplusBytesIsNotReused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		go serveRequests(server, func() { _, _ = io.WriteString(server, noContent+noContent) })
+		c := newConn(origin{}, client, client)
+		defer c.close()
+		x := &exchange{req: newPost(t.Context(), "http://example.com"), deadline: time.Now().Add(time.Minute), body: new(responseBody)}
+		c.begin(x)
+		go c.send(x)
+		if reused := c.receive(func(*conn) bool { return true }); reused || x.err != nil {
+			t.Errorf("reused: %v, error: %v", reused, x.err)
+		}
+	})
+}
+
 func TestEndpointThatClosesAtOnceGetsOneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var conns atomic.Int32
