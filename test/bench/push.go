@@ -21,7 +21,7 @@ const pushConcurrency = 16
 func pushGoals() []goal {
 	return []goal{{
 		id: "push", what: "push to an endpoint, 16 requests in flight, over a Go client in its own process",
-		over: "push chronik /s", under: "push client /s", want: 0.5, unit: "req/s",
+		over: "push chronik /s", under: "push client /s", want: 0.7, unit: "req/s",
 	}}
 }
 
