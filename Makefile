@@ -302,7 +302,7 @@ browser-jaeger: build ## test the link from a record in the console to its trace
 
 ##@ Benchmarks
 
-bench: build ## compare one node with the machine's limits and with NATS (BENCH_SHORT=1 for two minutes)
+bench: build ## compare one node with the machine's limits and with NATS (BENCH_SHORT=1 for a sample within two minutes)
 	cd test/bench && go run . -chronik ../../bin/chronik
 
 bench-cluster: build ## compare three nodes with one node and with NATS R3 (BENCH_SHORT=1 for under three minutes)
@@ -317,7 +317,7 @@ bench-tracing: build ## measure the cost of tracing: off, 1%, every request (BEN
 bench-accounts: build ## measure the cost of authentication, ACLs and TLS (BENCH_SHORT=1 for under two minutes)
 	cd test/bench && go run . -accounts -chronik ../../bin/chronik
 
-bench-kafka: build ## compare the Kafka listener with Apache Kafka (needs a JDK, Maven; BENCH_SHORT=1 for four minutes)
+bench-kafka: build ## compare the Kafka listener with Apache Kafka (needs a JDK, Maven; BENCH_SHORT=1 for a sample within four minutes)
 	cd test/bench && go run . -kafka -chronik ../../bin/chronik
 
 bench-sdk: ## compare the Python and TypeScript clients with kafka-python and KafkaJS (needs python3, npm; BENCH_SHORT=1 for one round)

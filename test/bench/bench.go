@@ -49,6 +49,8 @@ type bench struct {
 	goals   []goal
 	series  map[string][]float64
 	foreign []float64 // per round, share of all CPUs
+	sampled bool      // The run is short and has no -only, so sample has chosen the workloads.
+	skipped []string  // what the sample has left out
 }
 
 func newBench(chronik string) (*bench, error) {
@@ -96,11 +98,15 @@ func (b *bench) close() {
 	}
 }
 
-// wanted says whether a workload was asked for. "a" also selects its part "a/b".
+// wanted says whether a workload was asked for. "a" also selects its part "a/b". A sample notes the others as skipped.
 func (b *bench) wanted(name string) bool {
 	names := strings.Split(b.only, ",")
 	whole, _, _ := strings.Cut(name, "/")
-	return b.only == "" || slices.Contains(names, name) || slices.Contains(names, whole)
+	if b.only == "" || slices.Contains(names, name) || slices.Contains(names, whole) {
+		return true
+	}
+	b.skip(name)
+	return false
 }
 
 // add notes one round's value of a metric.
@@ -111,6 +117,7 @@ func (b *bench) say(format string, args ...any) {
 }
 
 func (b *bench) run(ctx context.Context) error {
+	b.sample(sampledWorkloads)
 	b.say("%d rounds of %v in %s", b.rounds, b.length, b.dir)
 	began := time.Now()
 	s, err := b.startServers(ctx)

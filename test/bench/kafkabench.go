@@ -57,6 +57,7 @@ const (
 
 // runKafka measures the Kafka listener against Apache Kafka.
 func (b *bench) runKafka(ctx context.Context) error {
+	b.sample(sampledKafkaWorkloads)
 	// A JVM compiles what it runs often, and servers open their files at a
 	// partition's first record: neither is measured, in the short form either.
 	b.rounds, b.warmup = min(b.rounds, kafkaRounds), time.Second
@@ -83,10 +84,9 @@ func (b *bench) runKafka(ctx context.Context) error {
 }
 
 func (b *bench) oneNode(ctx context.Context, began time.Time) error {
-	phase := &kafkaPhase{id: "1 node", cells: kafkaCells, steady: []cell{kafkaCells[0], kafkaCells[3]}}
-	if b.short {
-		phase.cells, phase.steady = phase.steady, phase.steady[:1]
-	}
+	phase := &kafkaPhase{id: "1 node"}
+	phase.cells = b.sampleCells("one", kafkaCells, kafkaCells[0], kafkaCells[3])
+	phase.steady = b.sampleCells("latency of one", []cell{kafkaCells[0], kafkaCells[3]}, kafkaCells[0])
 	s, err := b.startChronik(ctx, chronikName, 1)
 	if err != nil {
 		return err
@@ -102,10 +102,9 @@ func (b *bench) oneNode(ctx context.Context, began time.Time) error {
 }
 
 func (b *bench) threeNodes(ctx context.Context, began time.Time) error {
-	phase := &kafkaPhase{id: "3 nodes", cells: kafkaCells, steady: []cell{kafkaCells[0], kafkaCells[3]}}
-	if b.short {
-		phase.cells, phase.steady = kafkaCells[3:], kafkaCells[:1]
-	}
+	phase := &kafkaPhase{id: "3 nodes"}
+	phase.cells = b.sampleCells("three", kafkaCells, kafkaCells[3])
+	phase.steady = b.sampleCells("latency of three", []cell{kafkaCells[0], kafkaCells[3]}, kafkaCells[0])
 	s, err := b.startChronik(ctx, chronikName+"-three", clusterSize)
 	if err != nil {
 		return err

@@ -27,7 +27,7 @@ const (
 func (b *bench) idleKafka(ctx context.Context, began time.Time) error {
 	rounds := b.rounds
 	defer func() { b.rounds = rounds }()
-	b.rounds = (rounds + 1) / 2
+	b.rounds = max(2, (rounds+1)/2)
 	return b.inRounds(began, func() error {
 		b.topics++
 		for _, name := range []string{chronikName, defaultName} {

@@ -49,6 +49,7 @@ func (b *bench) printKafka(w io.Writer, took time.Duration) {
 	fmt.Fprintf(w, "Mode %s: %d interleaved rounds of %v, %.0f s in total. Medians; ratios with min to max.\n",
 		mode, b.rounds, b.length, took.Seconds())
 	fmt.Fprintf(w, "CPU used by other processes during the rounds: %s.\n", percent(b.foreign))
+	b.printSkipped(w)
 	phase := ""
 	for _, row := range b.rows {
 		if row.phase != phase {

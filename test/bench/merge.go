@@ -63,7 +63,7 @@ func (b *bench) merges(ctx context.Context, _ servers) error {
 	topics := mergeTopics()
 	compressed := backlog{name: "zstd", partitions: 200, batch: mergeBatch, codec: "zstd"}
 	if b.short {
-		topics, compressed.batch = topics[:1], mergeBatch/4
+		compressed.batch = mergeBatch / 4
 	}
 	if err := writeInterleaved(ctx, node, compressed); err != nil {
 		return err

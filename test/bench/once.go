@@ -166,6 +166,7 @@ func idleConnections(address string, n int) (closeAll func(), err error) {
 // restarts kills nodes without warning and measures until they serve again: one with
 // many partitions, one with much data.
 func (b *bench) restarts(ctx context.Context, s servers) error {
+	s.wide.kill() // It still holds its directory unless the memory workload has run.
 	if err := b.restart(ctx, "wide", "w6"); err != nil {
 		return err
 	}

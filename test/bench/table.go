@@ -103,8 +103,9 @@ func (b *bench) print(w io.Writer, took time.Duration) {
 	}
 	fmt.Fprintf(w, "Mode %s: %d interleaved rounds of %v, %.0f s in total. Median and, in brackets, min to max.\n",
 		mode, b.rounds, b.length, took.Seconds())
-	fmt.Fprintf(w, "CPU used by other processes during the rounds: %s.\n\n", percent(b.foreign))
-	fmt.Fprintln(w, "| # | workload | Chronik | ratio | goal | |\n|-|-|-|-|-|-|")
+	fmt.Fprintf(w, "CPU used by other processes during the rounds: %s.\n", percent(b.foreign))
+	b.printSkipped(w)
+	fmt.Fprintln(w, "\n| # | workload | Chronik | ratio | goal | |\n|-|-|-|-|-|-|")
 	for _, g := range b.goals {
 		b.row(w, g)
 	}

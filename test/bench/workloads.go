@@ -20,7 +20,8 @@ func (b *bench) round(ctx context.Context, s servers) error {
 		{"disk", b.disk}, {"write", b.singleWrites}, {"batch", b.batchWrites}, {"latency", b.writeLatency},
 		{"read", b.catchUpReads}, {"wide", b.wideWrites},
 	} {
-		if w.name != "disk" && !b.wanted(w.name) {
+		needed := w.name == "disk" || w.name == "batch" && b.wanted("read") // The reads need the records of the batches.
+		if !needed && !b.wanted(w.name) {
 			continue
 		}
 		if err := w.run(ctx, s); err != nil {
@@ -125,7 +126,9 @@ func (b *bench) batchWrites(ctx context.Context, s servers) error {
 		return err
 	}
 	peer := natsPlan{action: "async", clients: natsClients, size: largeValue}
-	if err := b.natsLoad(ctx, "batch nats always", s.always, peer); err != nil {
+	if b.sampled { // Each acknowledgment takes about half of so short a round, so most of them would not count.
+		b.skip("batch (NATS sync always)")
+	} else if err := b.natsLoad(ctx, "batch nats always", s.always, peer); err != nil {
 		return err
 	}
 	return b.natsLoad(ctx, "batch nats default", s.lazy, peer)
