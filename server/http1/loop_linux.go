@@ -441,7 +441,7 @@ func (c *loopConn) Read(p []byte) (int, error) {
 		if c.detached {
 			return 0, nil
 		}
-		n, err := transfer(unix.SYS_READ, c.fd, p)
+		n, err := unix.Read(c.fd, p)
 		c.readable = c.hungUp || n == len(p) || errors.Is(err, unix.EINTR)
 		switch {
 		case n > 0:
@@ -460,7 +460,7 @@ func (c *loopConn) Write(p []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	n, err := transfer(unix.SYS_WRITE, c.fd, p)
+	n, err := unix.Write(c.fd, p)
 	if n == len(p) || err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
 		return max(n, 0), err
 	}

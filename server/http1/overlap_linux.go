@@ -5,7 +5,6 @@ import (
 	"os"
 	"runtime"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -13,11 +12,11 @@ import (
 )
 
 // While the log store's commit cycles overlap (Options.Overlaps), a new request need not wait for earlier ones. The loop
-// then serves input as soon as it arrives, and keeps its connections in about three groups that each share a cycle.
-// In one group, every client would wait while the loop serves all others. Many small groups would use up the CPU.
+// then serves input as soon as it arrives, and keeps its connections in two groups that each share a cycle.
+// In one group, every client would wait while the loop serves all others. More groups cost more CPU time than they save.
 
 const (
-	groups   = 3
+	groups   = 2
 	minGroup = 8
 	// A group waits for the clients that have just got a response: groupPause for the next, and groupTime in total.
 	groupPause = 60 * time.Microsecond
@@ -113,13 +112,4 @@ func (x *loop) watchInput() {
 
 func (w *inputWatch) set(loopFD int, events uint32) {
 	_ = unix.EpollCtl(w.fd, unix.EPOLL_CTL_MOD, loopFD, &unix.EpollEvent{Events: events}) // cannot fail: loopFD is registered
-}
-
-// transfer reads or writes a socket that never blocks. An ordinary system call would wake the runtime's monitor thread.
-func transfer(call uintptr, fd int, p []byte) (int, error) {
-	n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
-	if errno != 0 {
-		return -1, errno
-	}
-	return int(n), nil
 }

@@ -16,13 +16,13 @@ func (c *cloudBench) natsRows() []cloudRow {
 	rows := []cloudRow{
 		{"latency", peers, c.cloudLatency, []goal{
 			{what: "1,000 writes/s, over one round trip plus one sync: p50", over: "latency chronik p50", under: floor,
-				want: 1.5, atMost: true, scale: 1e-3, unit: "µs"},
-			{what: "… p99", over: "latency chronik p99", under: floor, want: 3, atMost: true, scale: 1e-3, unit: "µs"},
+				want: 1.25, atMost: true, scale: 1e-3, unit: "µs"},
+			{what: "… p99", over: "latency chronik p99", under: floor, want: 2, atMost: true, scale: 1e-3, unit: "µs"},
 		}},
 		{"write", peers, func(ctx context.Context, metric string, s *cloudCluster) error {
 			return c.smallWrites(ctx, metric, s, connections, 0)
 		}, []goal{
-			{what: "100 B writes, 64 connections, over NATS sync always", over: "write chronik /s", under: "write nats always /s", want: 3, unit: "req/s"},
+			{what: "100 B writes, 64 connections, over NATS sync always", over: "write chronik /s", under: "write nats always /s", want: 2.5, unit: "req/s"},
 		}},
 	}
 	for _, limit := range []int{1, 100} {
@@ -227,7 +227,7 @@ func (c *cloudBench) batchRows() (rows []cloudRow) {
 			})
 		}, []goal{{
 			what: fmt.Sprintf("100 × 1 KB batches, %d connections, sustained, over a node's disk bandwidth", clients),
-			over: name + " chronik sustained bytes/s", want: 0.8, scale: 1e-6, unit: "MB/s", factor: 1 / float64(c.bandwidth),
+			over: name + " chronik sustained bytes/s", want: 0.85, scale: 1e-6, unit: "MB/s", factor: 1 / float64(c.bandwidth),
 		}}})
 	}
 	return rows
