@@ -12,7 +12,7 @@ const (
 	// MaxFlights is the number of cycles that can be in flight together.
 	MaxFlights = 8
 	// maxFlightBytes limits the cycle of a Flight, and so its buffer.
-	maxFlightBytes = 512 << 10
+	maxFlightBytes = 128 << 10
 )
 
 // A Flight is a cycle that has its pages in the journal, and is written while other cycles are.

@@ -146,13 +146,13 @@ func (s *Store) mayBegin() bool {
 	}
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
-	return len(s.flights) < s.maxFlights() && bytes < max(s.directBytes(), bandwidthBytes) && len(s.ops) == 0
+	return len(s.flights) < s.maxFlights() && bytes < bandwidthBytes && len(s.ops) == 0
 }
 
 // launch adds a collected cycle to those in flight, and reports whether that was possible. The caller must then run
 // syncFlight if u.flight is set.
 func (s *Store) launch(u *activeCycle) bool {
-	if u.err != nil || len(u.ops) > 0 || u.directs > 0 {
+	if u.err != nil || len(u.ops) > 0 || u.directs > 0 || u.Bytes >= bandwidthBytes {
 		return false
 	}
 	n := len(s.flights)

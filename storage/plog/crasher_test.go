@@ -130,6 +130,7 @@ func newCrasher(t *testing.T, seed uint64) *crasher {
 		MaintenanceRate: -1, Fatal: func(err error) { t.Errorf("seed %d: fatal: %v", seed, err) },
 	}
 	c.o.CommitDepth = []int{4, 1, MaxCommitDepth, 2}[seed%4]
+	c.o.earlyBytes = 1
 	c.o.treeFiles = 1 + c.rng.IntN(3)
 	c.o.spacePause = 100 * time.Microsecond
 	c.pauseRate = []float64{0, 0.05, 0.3}[c.rng.IntN(3)]

@@ -30,9 +30,12 @@ func (s *Store) enqueue(l *Log) {
 	s.wake()
 }
 
-func (s *Store) wake() {
+func (s *Store) wake() { signal(s.wakeup) }
+
+// signal fills a channel of capacity 1.
+func signal(c chan<- struct{}) {
 	select {
-	case s.wakeup <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

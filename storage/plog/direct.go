@@ -189,14 +189,24 @@ func (s *Store) persist(u *activeCycle) error {
 	}
 	var syncErr error
 	syncLogs := func() { syncErr = s.parallel(len(logs), directSyncs, func(i int) error { return logs[i].syncSegs() }) }
-	var wg sync.WaitGroup
+	var wg, early sync.WaitGroup
+	synced := make(chan struct{})
 	if !s.opts.Manual {
 		wg.Go(syncLogs)
+	}
+	if !s.opts.Manual && u.directs <= maxReserving { // with more, some syncs begin late, and would wait for the early bytes
+		select {
+		case <-s.appendedEarly: // so would this cycle's syncs, if an early write came first
+		default:
+		}
+		early.Go(func() { s.writeEarlyUntil(synced, logs) })
 	}
 	err := s.writeJournal(u)
 	if wg.Wait(); s.opts.Manual {
 		syncLogs() // a simulation syncs the segments after the journal, because that order is the harder one to recover
 	}
+	close(synced)
+	early.Wait()
 	if err := errors.Join(syncErr, err); err != nil {
 		return err
 	}

@@ -155,7 +155,11 @@ func (l *Log) Append(batch []byte, h record.Header) {
 	}
 	l.push(batch, &h)
 	l.staged += int64(len(batch))
+	early := l.direct && l.staged >= l.s.opts.earlyBytes
 	l.mu.Unlock()
+	if early {
+		signal(l.s.appendedEarly)
+	}
 	if h.Transactional() {
 		l.s.transactional.Store(true)
 	}

@@ -20,6 +20,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s := &Store{
 		opts: opts, logs: map[ID]*Log{}, replaced: map[*Log]struct{}{},
 		wakeup: make(chan struct{}, 1), writerWake: make(chan struct{}, 1), stopping: make(chan struct{}),
+		appendedEarly:  make(chan struct{}, 1),
 		prepareSlots:   make(chan struct{}, directSyncs),
 		writebackTurn:  make(chan struct{}, 1),
 		clock:          clock{wall: opts.Now, monotonic: opts.Monotonic},

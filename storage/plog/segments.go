@@ -197,6 +197,9 @@ func (l *Log) seal(seg *segment.Segment) error {
 	if err := l.ensureIndex(seg); err != nil {
 		return err
 	}
+	l.mu.Lock()
+	seg.Early = 0 // the file is truncated even if sealing fails or is undone
+	l.mu.Unlock()
 	index, err := seg.Seal(l.s.segFiles)
 	if err != nil {
 		return fmt.Errorf("seal %s: %w", seg.Name, err)

@@ -24,7 +24,7 @@ func (l *Log) markStale() {
 	if last := l.segs[n-1]; last.Blank() { // the segment is empty because its first write failed, so drop it
 		l.cutSegs(&cutPoint{seg: last, at: last.End})
 	} else {
-		l.stale, last.Index.Ready = true, false
+		l.stale, last.Index.Ready, last.Early = true, false, 0
 	}
 }
 

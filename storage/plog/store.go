@@ -54,12 +54,13 @@ type Store struct {
 	logs     map[ID]*Log
 	replaced map[*Log]struct{} // logs that Create has replaced and that are still being deleted
 
-	queueMu    sync.Mutex // guards the fields below
-	queue      []*Log     // logs with new batches for the next commit cycle
-	ops        []*op
-	opsErr     error // once set, new operations fail with this error
-	spareQueue []*Log
-	wakeup     chan struct{} // capacity 1; signals that queue or ops has work
+	queueMu       sync.Mutex // guards the fields below
+	queue         []*Log     // logs with new batches for the next commit cycle
+	ops           []*op
+	opsErr        error // once set, new operations fail with this error
+	spareQueue    []*Log
+	wakeup        chan struct{} // capacity 1; signals that queue or ops has work
+	appendedEarly chan struct{} // capacity 1; signals an append to a log that is being written directly
 	// transactional is set if a batch or marker of a transaction was appended since the last commit cycle began.
 	transactional atomic.Bool
 

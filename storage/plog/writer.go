@@ -18,12 +18,7 @@ type request struct {
 	done  chan error
 }
 
-func (s *Store) kickWriter() {
-	select {
-	case s.writerWake <- struct{}{}:
-	default:
-	}
-}
+func (s *Store) kickWriter() { signal(s.writerWake) }
 
 func (s *Store) writerHasWork() bool {
 	return s.needsWriteBehind() || s.replayBytes.Load() >= s.opts.CheckpointBytes ||

@@ -20,6 +20,8 @@ type Segment struct {
 	Known  Mark   // end of the batches that recovery would know about, from a checkpoint or the journal
 	// WrittenBack is the position up to which the disk has been given the bytes ahead of a sync.
 	WrittenBack int64
+	// Early is the position up to which the file already has the batches that follow End; see WriteEarly.
+	Early int64
 	// FirstLSN is the journal sequence number of the first batch after Synced. It is 0 if there is no such
 	// batch, or if that batch has no journal frame.
 	FirstLSN uint64
@@ -102,8 +104,7 @@ func (s *Segment) Write(files *Files, batches []Batch) (Mark, Index, error) {
 		return m, x, err
 	}
 	defer f.Release()
-	w := writer{f: f, at: m.Pos, buf: gather.Get().(*[]byte)}
-	*w.buf = (*w.buf)[:0] // a failed write may have left bytes in the pooled buffer
+	w := s.newWriter(f)
 	defer gather.Put(w.buf)
 	for i := range batches {
 		b := &batches[i]
@@ -119,6 +120,29 @@ func (s *Segment) Write(files *Files, batches []Batch) (Mark, Index, error) {
 		return s.End, s.Index, err
 	}
 	return m, x, nil
+}
+
+// WriteEarly writes batches after End as Write would, and lets the disk start on them. It returns the new value for
+// Early, which the caller must reset if it discards one of the batches or truncates the file.
+func (s *Segment) WriteEarly(files *Files, batches []Batch) (int64, error) {
+	f, err := files.Get(s.Name)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Release()
+	w := s.newWriter(f)
+	defer gather.Put(w.buf)
+	for i := range batches {
+		if err := w.write(batches[i].B); err != nil {
+			return 0, err
+		}
+	}
+	if err := w.flush(); err != nil {
+		return 0, err
+	}
+	from := max(s.Early, s.End.Pos)
+	vfs.StartWriteback(f.f, from, w.at-from)
+	return w.at, nil
 }
 
 // note adds an entry for the batch at m to index x, if the previous entry is at least IndexBytes before it.
@@ -158,12 +182,24 @@ func (s *Segment) handle(files *Files) (*Handle, error) {
 }
 
 type writer struct {
-	f   *Handle
-	at  int64
-	buf *[]byte
+	f     *Handle
+	at    int64
+	early int64 // Segment.Early
+	buf   *[]byte
+}
+
+// newWriter returns a writer at End. The caller must return its buffer to gather.
+func (s *Segment) newWriter(f *Handle) writer {
+	buf := gather.Get().(*[]byte)
+	*buf = (*buf)[:0] // a failed write may have left bytes in the pooled buffer
+	return writer{f: f, at: s.End.Pos, early: s.Early, buf: buf}
 }
 
 func (w *writer) write(b []byte) error {
+	if end := w.at + int64(len(b)); len(*w.buf) == 0 && end <= w.early {
+		w.at = end
+		return nil
+	}
 	if len(b) < largeBytes {
 		*w.buf = append(*w.buf, b...)
 		if len(*w.buf) < gatherBytes {
