@@ -23,13 +23,14 @@ import (
 
 // Concurrent clients with random behavior get the right responses, and no descriptor leaks.
 func TestBusyClients(t *testing.T) {
-	t.Run("plaintext", func(t *testing.T) { busyClients(t, nil) })
+	t.Run("plaintext", func(t *testing.T) { busyClients(t, nil, nil) })
+	t.Run("overlapping commits", func(t *testing.T) { busyClients(t, nil, func() bool { return rand.IntN(8) > 0 }) })
 	t.Run("TLS", func(t *testing.T) {
 		s := httptest.NewTLSServer(nil) // started only to obtain a test certificate
 		s.Close()
 		config := &tls.Config{Certificates: s.TLS.Certificates, RootCAs: x509.NewCertPool(), ServerName: "example.com"}
 		config.RootCAs.AddCert(s.Certificate())
-		busyClients(t, config)
+		busyClients(t, config, nil)
 	})
 }
 
@@ -49,7 +50,7 @@ func (s shaken) Accept() (net.Conn, error) {
 	return secured, nil
 }
 
-func busyClients(t *testing.T, config *tls.Config) {
+func busyClients(t *testing.T, config *tls.Config, overlaps func() bool) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +76,7 @@ func busyClients(t *testing.T, config *tls.Config) {
 	})
 	lane := New(shaken{held{inner}, config}, Options{
 		Handler: handler, Mine: func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/mine") }, Context: t.Context(),
-		Staging: new(sync.Mutex), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Staging: new(sync.Mutex), Overlaps: overlaps, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		FirstTimeout: time.Minute, IdleTimeout: time.Minute, AnswerTimeout: time.Minute,
 	})
 	lane.busyRate = 1

@@ -133,3 +133,18 @@ func TestHeldBatchHasADeadline(t *testing.T) {
 		t.Errorf("the log ends at %d, was marked %d times, and announced: %t", b.log.end, b.log.dirty, announced)
 	}
 }
+
+type overlappingStore struct{ unlimitedStore }
+
+func (overlappingStore) OverlapsCycles() bool { return true }
+
+func TestNothingIsHeldWhileCyclesOverlap(t *testing.T) {
+	b := openBench(t, &fakeLog{}, func(o *Options) { o.Store = overlappingStore{unlimitedStore{o.Now}} })
+	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
+	b.begin(rec("first"))
+	b.log.cycle()
+	b.begin(rec("second"))
+	if b.log.dirty == 0 {
+		t.Error("the second record waits for the commit of the first")
+	}
+}

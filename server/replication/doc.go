@@ -11,7 +11,7 @@
 //
 // The follower appends the batches in memory. After the sync, it reports the new Flushed, which lets the leader
 // advance the high watermark. A new high watermark or log start travels with the next batches, or alone at most
-// every 2 ms.
+// every 2 ms. While the follower has more uncommitted batches, a high watermark waits up to 10 ms for the next batches.
 //
 // On a busy connection a record thus costs one message in each direction, which it shares with
 // other records. An idle partition costs no messages. A follower that has too many unsynced bytes stops

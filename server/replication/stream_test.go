@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -225,4 +226,26 @@ func TestPositionFromBeforeARepairIsNotSent(t *testing.T) {
 			t.Errorf("the emptied follower reported %+v, %v", f.Positions, err)
 		}
 	}
+}
+
+func TestHighWatermarkWaitsLongerOnlyWhileMoreIsUncommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(new(sink), 2, tapes{})
+		defer s.close()
+		pl := new(sessionPartition)
+		for _, tc := range []struct {
+			busy []bool
+			want time.Duration
+		}{{[]bool{true, true}, busyWatermarkDelay}, {[]bool{true, false}, watermarkInterval}, {[]bool{false, true}, watermarkInterval}} {
+			s.releaseWatermarks()
+			pl.queued = false
+			began := time.Now()
+			for _, busy := range tc.busy {
+				s.delayWatermark(pl, busy)
+			}
+			if waited := (<-s.timer.C).Sub(began); waited != tc.want || len(s.delayed) != 1 {
+				t.Errorf("busy %v: %d partitions waited for %v, want one for %v", tc.busy, len(s.delayed), waited, tc.want)
+			}
+		}
+	})
 }

@@ -21,18 +21,21 @@
 // page is never rewritten within a life, and writes can bypass the page cache
 // (O_DIRECT). The last frame of a cycle is flagged.
 //
+// Small cycles can overlap instead. Begin reserves the pages of a Flight, any
+// goroutine writes and syncs it, and End ends the flights in order.
+//
 // # Torn or corrupt
 //
-// Write returns after the sync, and only then does the next cycle start. An
-// invalid frame is therefore the torn tail of an unacknowledged write only if no
-// frame of a later cycle follows it. Otherwise it was synced once and is corrupt.
+// Every frame records up to which cycle the journal was durable when it was written.
+// An invalid frame is therefore the torn tail of an unacknowledged write only if no
+// later frame confirms its cycle. Otherwise it was synced once and is corrupt.
 // After recovery the journal continues in a new life, whose header records the
 // first LSN, so a torn tail is evaluated only once. A frame with one flipped bit is
 // neither: recovery corrects it.
 //
 // # Concurrency
 //
-// Only one goroutine, the committer, calls Write. Other goroutines may call
+// Only one goroutine, the committer, calls Write, Begin and End. Other goroutines may call
 // Release and Prepare. storage/plog/FORMAT.md describes the byte formats.
 package journal
 

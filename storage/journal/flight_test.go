@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -200,4 +202,28 @@ func TestFlightsOnARealDisk(t *testing.T) {
 	open(Start{Begun: true})
 	defer k.j.Close()
 	same(t, got, k.frames)
+}
+
+// The fixture has journal version 2 as 0.6.0 writes it: a cycle that ran alone, two that overlapped, a confirmation,
+// and a cycle that reached the disk without its predecessor.
+func TestVersion2Fixture(t *testing.T) {
+	fixture, err := os.ReadFile("testdata/version2.journal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := newKit(t)
+	if err := vfs.WriteFile(k.fs, "j/"+fileName(0), fixture); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range k.mustOpen(Start{Begun: true}) {
+		got = append(got, fmt.Sprintf("%d %d %d %x", f.Cycle, f.Kind, f.ahead, f.Payload))
+	}
+	if want := []string{"1 1 0 0000", "2 1 0 0101", "3 1 1 0202", "4 7 0 "}; !slices.Equal(got, want) {
+		t.Errorf("replayed %q, want %q", got, want)
+	}
+	k.write(1, 100)
+	if !k.j.Overlaps() {
+		t.Error("the journal has forgotten that cycles may overlap")
+	}
 }

@@ -74,7 +74,7 @@ type Journal struct {
 	cur     *file      // nil until the first Write
 	lsn     uint64     // of the next frame
 	seq     uint64     // of the next life
-	cycle   uint64     // of the last Write
+	cycle   uint64     // of the last Write or Begin
 	live    []*file    // the chain, oldest first; the last may be cur
 	spares  []*file
 	names   uint64 // number of the next new file

@@ -130,7 +130,6 @@ func newCrasher(t *testing.T, seed uint64) *crasher {
 		MaintenanceRate: -1, Fatal: func(err error) { t.Errorf("seed %d: fatal: %v", seed, err) },
 	}
 	c.o.CommitDepth = []int{4, 1, MaxCommitDepth, 2}[seed%4]
-	c.o.earlyBytes = 1
 	c.o.treeFiles = 1 + c.rng.IntN(3)
 	c.o.spacePause = 100 * time.Microsecond
 	c.pauseRate = []float64{0, 0.05, 0.3}[c.rng.IntN(3)]
@@ -277,6 +276,10 @@ func (c *crasher) attach(m *modelLog) {
 func (c *crasher) append(m *modelLog, batches, size int) {
 	for range batches {
 		m.f.add(c.nextBatch(m, size)...)
+		if c.rng.IntN(3) == 0 {
+			m.f.Seal() // an append during a direct write is written early
+			m.l.MarkDirty()
+		}
 	}
 }
 

@@ -195,10 +195,6 @@ func (s *Store) persist(u *activeCycle) error {
 		wg.Go(syncLogs)
 	}
 	if !s.opts.Manual && u.directs <= maxReserving { // with more, some syncs begin late, and would wait for the early bytes
-		select {
-		case <-s.appendedEarly: // so would this cycle's syncs, if an early write came first
-		default:
-		}
 		early.Go(func() { s.writeEarlyUntil(synced, logs) })
 	}
 	err := s.writeJournal(u)

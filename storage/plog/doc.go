@@ -11,7 +11,8 @@
 //
 // One goroutine, the committer, runs commit cycles (group commits). Each cycle collects the new
 // batches of all logs, makes them durable and notifies the logs' owners. There is no timer: data that
-// arrives during a sync forms the next cycle.
+// arrives during a sync forms the next cycle. If syncs are slow, several small cycles are synced at the same
+// time, and acknowledged in order (committer.go, depth.go).
 //
 // Small writes go to the journal, a write-ahead log that all logs share, so a cycle needs only one
 // write and one sync. A journal entry is called a frame, and has a log sequence number (LSN).
@@ -41,11 +42,11 @@
 //   - A file is removed, or a journal file recycled, only after both copies of a
 //     checkpoint that does not need it are durable.
 //   - Recovery removes nothing until it has checked everything. Unreadable data counts as a torn write
-//     only in the last cycle. In an earlier cycle it is corruption, and the data is kept (damage.go).
+//     only if no later frame confirms its cycle. Otherwise it is corruption, and the data is kept (damage.go).
 //   - After a failed sync, nothing more is acknowledged and the process exits. A retry would be unsafe:
 //     Linux marks the unwritten pages as clean, so a second sync succeeds without writing them.
-//   - Recovery rewrites all data whose sync may have failed: the checkpoint, and the last cycle with its
-//     direct writes. Earlier cycles are safe, because a cycle starts only after a successful sync.
+//   - Recovery rewrites all data whose sync may have failed: the checkpoint, and the unconfirmed cycles with
+//     their direct writes. A cycle with direct writes or operations overlaps no other, so any later cycle confirms it.
 //   - A log is marked corrupt only on proof of corruption. A full disk or a read error is no proof:
 //     Open fails, or the affected operation waits until the problem is gone.
 //

@@ -1,18 +1,20 @@
 package plog
 
-import (
-	"github.com/chroniklog/chronik/storage/segment"
-)
+import "github.com/chroniklog/chronik/storage/segment"
 
 // Cycles with direct writes do not overlap, so the disk would be idle while one of them waits for the end of its sync.
 // The next batches of its logs are therefore written early, past the end of their segments. Those bytes count for
 // nothing until a later write adds the same batches to the segment, and skips them.
 
-// minEarlyBytes is the least size of an early write, each of which sends a partial page to the disk a second time.
-const minEarlyBytes = 32 << 10
+// earlyBytes is the least size of an early write, each of which sends a partial page to the disk a second time.
+func (s *Store) earlyBytes() int64 { return s.opts.DirectBytes / 16 }
 
 // writeEarlyUntil writes the new batches of logs early until done is closed. The current cycle holds their file locks.
 func (s *Store) writeEarlyUntil(done <-chan struct{}, logs []*Log) {
+	select {
+	case <-s.appendedEarly: // an early write before the cycle's syncs would prolong them
+	default:
+	}
 	for {
 		select {
 		case <-done:
@@ -59,7 +61,7 @@ func (l *Log) collectEarly() (seg *segment.Segment, batches []segment.Batch) {
 		batches = append(batches, b)
 		end.Pos += int64(len(b.B))
 	}
-	if end.Pos-max(seg.Early, seg.End.Pos) < l.s.opts.earlyBytes {
+	if end.Pos-max(seg.Early, seg.End.Pos) < l.s.earlyBytes() {
 		return nil, nil
 	}
 	return seg, batches

@@ -123,7 +123,7 @@ func (l *Log) SetCommitted(hw, stable int64) {
 func (l *Log) HighWatermark() int64 { return l.hw.Load() }
 
 // MarkDirty makes the next commit cycle call the owner's Seal and write the appended batches. It is
-// cheap and idempotent. The cycle starts as soon as the previous one has ended, but see awaitTransaction.
+// cheap and idempotent. The cycle starts as soon as Store.mayBegin allows, but see awaitTransaction.
 func (l *Log) MarkDirty() {
 	if l.dirty.Load() || l.dirty.Swap(true) {
 		return
@@ -155,7 +155,7 @@ func (l *Log) Append(batch []byte, h record.Header) {
 	}
 	l.push(batch, &h)
 	l.staged += int64(len(batch))
-	early := l.direct && l.staged >= l.s.opts.earlyBytes
+	early := l.direct && l.staged >= l.s.earlyBytes()
 	l.mu.Unlock()
 	if early {
 		signal(l.s.appendedEarly)

@@ -80,8 +80,6 @@ type Options struct {
 	// garbageBytes is how many bytes of replaced segment files compaction may accumulate before it requests
 	// a checkpoint, which deletes those files. Tests set it.
 	garbageBytes int64
-	// earlyBytes is minEarlyBytes. Tests lower it.
-	earlyBytes int64
 	// spacePause is the time between retries on a full disk. Tests shorten it.
 	spacePause time.Duration
 	// directDefault lowers DirectBytes on a disk with little bandwidth.
@@ -156,7 +154,6 @@ func (o *Options) sizes() {
 	o.CompactionMemory = cmp.Or(o.CompactionMemory, 64<<20)
 	o.MaintenanceRate = cmp.Or(o.MaintenanceRate, 64<<20)
 	o.garbageBytes = cmp.Or(o.garbageBytes, 256<<20)
-	o.earlyBytes = cmp.Or(o.earlyBytes, minEarlyBytes)
 	o.spacePause = cmp.Or(o.spacePause, 200*time.Millisecond)
 	o.treeFiles = cmp.Or(o.treeFiles, defaultTreeFiles)
 	if o.AbortMarkers <= 0 {

@@ -29,7 +29,7 @@ func TestEffective(t *testing.T) {
 }
 
 // A format version must not be raised without a Feature that gates it. The table has the
-// versions of 0.5.0, the last release, except for the unreleased metadata commands 9 and pages of locks.
+// versions of 0.5.0, the last release, except for the unreleased metadata commands 9, pages of locks and journal 2.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -47,7 +47,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"server/partition/upload.go", "manifestVersion", "2"},
 		{"server/queue/internal/delivery/page_locks.go", "locksVersion", "1"},
 		{"server/txn/record.go", "requestVersion", "0"},
-		{"storage/journal/file.go", "version", "1"},
+		{"storage/journal/file.go", "overlapVersion", "2"},
 		{"storage/plog/checkpoint.go", "checkpointVersion", "5"},
 		{"storage/plog/format.go", "formatVersion", "1"},
 		{"storage/plog/state.go", "stateVersion", "1"},

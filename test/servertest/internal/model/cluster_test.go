@@ -160,6 +160,7 @@ func (r *run) nodeOptions(name string) servertest.Option {
 	return all(servertest.WithLog(log), servertest.WithFS(vfs.NewMem()), servertest.WithClock(r.clock.now), servertest.Unchecked(),
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.LogLevel, cfg.AutoCreateTopics, cfg.JournalBytes = "info", false, 1<<20
+			cfg.CommitDepth = r.plan.commitDepth
 		}))
 }
 

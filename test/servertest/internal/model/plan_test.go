@@ -49,6 +49,8 @@ type plan struct {
 	idempotencyBytes int64
 	// directBytes is the size from which appends bypass the journal; 0: the default, which none reaches.
 	directBytes int64
+	// commitDepth is --commit-depth. By default, commit cycles overlap only on a slow disk.
+	commitDepth int
 	// indexDamage is the probability that key index files are damaged after a key read.
 	indexDamage float64
 	mirror      mirrorPlan
@@ -84,6 +86,7 @@ func newPlan(s selection) (plan, error) {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
 	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
+	p.commitDepth = pick(p.random("commit depth"), 0, 2, 8)
 	p.idempotencyBytes = pick[int64](p.random("spills"), 0, 512, 4<<10)
 	p.hashBits = pick(p.random("hash bits"), 0, 2, 5)
 	p.indexDamage = pick(p.random("index damage"), 0, 0.1, 0.5)
@@ -140,7 +143,7 @@ func (p plan) random(purpose string) *rand.Rand {
 func (p plan) String() string {
 	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, few idempotency keys %v, direct bytes %d",
 		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.fewIdempotencyKeys, p.directBytes)
-	limits += fmt.Sprintf(", idempotency bytes %d", p.idempotencyBytes)
+	limits += fmt.Sprintf(", idempotency bytes %d, commit depth %d", p.idempotencyBytes, p.commitDepth)
 	limits += fmt.Sprintf("\nkey index: %d records per file, %d hash bits, damage %v", p.indexRecords, p.hashBits, p.indexDamage)
 	if slices.Contains(split(p.operations), "mirror") || p.mirror.whole {
 		limits += fmt.Sprintf("\nmirror: %+v", p.mirror)
