@@ -6,7 +6,7 @@ import "github.com/chroniklog/chronik/storage/segment"
 // The next batches of its logs are therefore written early, past the end of their segments. Those bytes count for
 // nothing until a later write adds the same batches to the segment, and skips them.
 
-// earlyBytes is the least size of an early write, each of which sends a partial page to the disk a second time.
+// earlyBytes is the least size of an early write. Smaller writes would not be worth their system calls.
 func (s *Store) earlyBytes() int64 { return s.opts.DirectBytes / 16 }
 
 // writeEarlyUntil writes the new batches of logs early until done is closed. The current cycle holds their file locks.

@@ -140,8 +140,10 @@ func (s *Segment) WriteEarly(files *Files, batches []Batch) (int64, error) {
 	if err := w.flush(); err != nil {
 		return 0, err
 	}
-	from := max(s.Early, s.End.Pos)
-	vfs.StartWriteback(f.f, from, w.at-from)
+	// The last page would otherwise go to the disk again with the next batch.
+	if from, to := max(s.Early, s.End.Pos), w.at&^(PageBytes-1); to > from {
+		vfs.StartWriteback(f.f, from, to-from)
+	}
 	return w.at, nil
 }
 
