@@ -105,7 +105,8 @@ func (s *Store) cycle() error {
 	}
 	// Let the producers that the last commit cycle acknowledged append their next batches first. One cycle for
 	// all of them is cheaper than two smaller ones. Gosched returns at once if no other goroutine is runnable.
-	if !s.OverlapsCycles() {
+	// It also lets the background writer pass through a log's file lock, which a direct write needs.
+	if len(s.flights) == 0 {
 		runtime.Gosched()
 	}
 	s.transactional.Store(false)
