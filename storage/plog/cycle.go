@@ -90,8 +90,7 @@ type activeCycle struct {
 	synced chan struct{} // is closed when End and err are set
 }
 
-// gather begins a commit cycle: it applies the queued operations and collects the batches. The operations stay queued
-// while earlier cycles are in flight, because they change the offsets that those cycles will report.
+// gather begins a commit cycle: it applies the queued operations and collects the batches.
 func (s *Store) gather() *activeCycle {
 	u := &activeCycle{Cycle: Cycle{Start: s.opts.Now()}}
 	if u.err = s.deferredCheckpoint(); u.err != nil {
@@ -185,16 +184,18 @@ func (s *Store) complete(u *activeCycle) error {
 	return s.finish(u)
 }
 
-func (s *Store) takeQueue() (logs []*Log, ops []*op) {
+// takeQueue returns the work for a cycle. An operation waits for the cycles in flight, because it changes the offsets
+// that they will report. The logs then wait too, so that no append overtakes the operation.
+func (s *Store) takeQueue() ([]*Log, []*op) {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
-	logs = s.queue
-	s.queue, s.spareQueue = s.spareQueue[:0], logs
-	if len(s.flights) == 0 {
-		ops, s.ops = s.ops, nil
-	} else if len(s.ops) > 0 {
-		s.wake() // this cycle may have used their signal
+	if len(s.flights) > 0 && len(s.ops) > 0 {
+		s.wake() // the caller has used their signal
+		return nil, nil
 	}
+	logs, ops := s.queue, s.ops
+	s.queue, s.ops = s.spareQueue[:0], nil
+	s.spareQueue = logs
 	return logs, ops
 }
 
