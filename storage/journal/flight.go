@@ -29,8 +29,9 @@ type Flight struct {
 	noSync bool
 }
 
-// AllowOverlap lets cycles overlap from the next life on. Releases up to 0.5.0 cannot open the journal after that.
-func (j *Journal) AllowOverlap() { j.mayOverlap.Store(true) }
+// AllowOverlap lets cycles overlap from the next life on, which begins as soon as there is a spare. Only for the
+// goroutine that calls Write. Releases up to 0.5.0 cannot open the journal after that.
+func (j *Journal) AllowOverlap() { j.mayOverlap = true }
 
 // Overlaps reports whether the current life allows flights. Only for the goroutine that calls Write.
 func (j *Journal) Overlaps() bool { return j.cur != nil && j.cur.overlaps && j.cur.begun }

@@ -91,6 +91,7 @@ func TestPowerLossWithCyclesInFlight(t *testing.T) {
 			same(t, got, k.frames)
 			same(t, append(k.frames, begun...), got)
 			k.frames = got
+			k.j.AllowOverlap()
 		}
 	}
 }
@@ -164,8 +165,11 @@ func TestCyclesThatCannotOverlap(t *testing.T) {
 	if k.j.Begin(k.cycle(1, 100)) != nil {
 		t.Fatal("a cycle overlaps in a life of version 1")
 	}
-	k.write(1, 20<<10) // begins a life
-	if k.j.Begin(k.cycle(1, 50<<10)) != nil {
+	if err := k.j.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	k.write(1, 100) // begins a life in the spare
+	if k.j.Begin(k.cycle(1, 60<<10)) != nil {
 		t.Fatal("a cycle overlaps although it does not fit in the file")
 	}
 	for range MaxFlights {
@@ -221,9 +225,5 @@ func TestVersion2Fixture(t *testing.T) {
 	}
 	if want := []string{"1 1 0 0000", "2 1 0 0101", "3 1 1 0202", "4 7 0 "}; !slices.Equal(got, want) {
 		t.Errorf("replayed %q, want %q", got, want)
-	}
-	k.write(1, 100)
-	if !k.j.Overlaps() {
-		t.Error("the journal has forgotten that cycles may overlap")
 	}
 }

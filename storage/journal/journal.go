@@ -66,9 +66,8 @@ type Journal struct {
 	idle   []*Flight // flights that have ended, for reuse
 	// unconfirmed means that the last cycle began before an earlier cycle was durable.
 	unconfirmed bool
-	flying      int // flights that have not ended
-
-	mayOverlap atomic.Bool // see AllowOverlap
+	flying      int  // flights that have not ended
+	mayOverlap  bool // see AllowOverlap
 
 	mu      sync.Mutex // guards what follows; Write's goroutine reads them without
 	cur     *file      // nil until the first Write

@@ -27,6 +27,8 @@ type Recovered struct {
 	LastCycle uint64 // highest cycle of a valid frame
 	// Torn says that the last cycle was cut off.
 	Torn bool
+	// Confirmed says that a frame after the end proves that the last cycle was durable.
+	Confirmed bool
 }
 
 // Open opens the journal and replays it: fn gets every frame of the chain that
@@ -136,9 +138,6 @@ func (j *Journal) sort(f *file, page []byte, start Start) error {
 	}
 	var h header
 	ok, err := decodeHeader(page[:n], &h)
-	if h.Overlaps { // an earlier process was allowed to, and that is never revoked
-		j.AllowOverlap()
-	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", f.name, err)

@@ -77,6 +77,7 @@ func (s *scanner) chain(files []*file, start Start) error {
 		if err := s.later(f, at, bad); err != nil {
 			return err
 		}
+		_, _, s.rec.Confirmed = s.laterPage(f, at, s.rec.LastCycle)
 		if err := s.orphans(f.seq + 1); err != nil {
 			return err
 		}

@@ -80,7 +80,7 @@ type SyncError = vfs.SyncError
 // fit tells how many of the frames, at least one, go into the current file; it
 // begins a new life where the first of them finds no room.
 func (j *Journal) fit(cycle uint64, frames []Frame) (int, error) {
-	if size := int64(frames[0].Size()); j.cur == nil || j.pos+size > j.cur.bytes {
+	if size := int64(frames[0].Size()); j.cur == nil || j.pos+size > j.cur.bytes || j.upgrades() {
 		if err := j.begin(cycle, size); err != nil {
 			return 0, err
 		}
@@ -94,6 +94,16 @@ func (j *Journal) fit(cycle uint64, frames []Frame) (int, error) {
 		n++
 	}
 	return n, nil
+}
+
+// upgrades reports whether the current life should end early, for a life in which cycles may overlap.
+func (j *Journal) upgrades() bool {
+	if !j.mayOverlap || j.cur.overlaps || !j.cur.begun {
+		return false
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.hasSpare()
 }
 
 // begin takes a spare, or makes a file, for a new life with room for a frame. A
@@ -120,7 +130,7 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 	j.prepareWrites(f)
 	h := header{
 		Store: j.opts.Store, Seq: j.seq, Mark: j.mark, FirstLSN: j.lsn, FirstCycle: cycle, FileBytes: uint64(f.bytes),
-		Overlaps: j.mayOverlap.Load(),
+		Overlaps: j.mayOverlap,
 	}
 	f.seq, f.salt, f.mark, f.begun = j.seq, saltOf(j.opts.Store, j.seq), j.mark, false
 	f.firstLSN, f.firstCycle, f.nextLSN, f.overlaps = j.lsn, cycle, 0, h.Overlaps

@@ -3,6 +3,7 @@ package plog
 import (
 	"cmp"
 	"errors"
+	"path"
 	"runtime"
 	"slices"
 	"time"
@@ -21,9 +22,27 @@ const MaxCommitDepth = journal.MaxFlights
 // any of them for a torn write, so another cycle then records that they are durable.
 const confirmDelay = 100 * time.Millisecond
 
-// AllowOverlap lets commit cycles overlap, from the next journal file on. It needs journal version 2, which releases up
-// to 0.5.0 cannot open. The store remembers the call once it has written such a file.
-func (s *Store) AllowOverlap() { s.journal.AllowOverlap() }
+// AllowOverlap lets commit cycles overlap. Before the first of them does, the directory gets a format that releases up
+// to 0.5.0 cannot open, and the store then remembers this call.
+func (s *Store) AllowOverlap() { s.overlapAllowed.Store(true) }
+
+// prepareOverlap raises the directory's format once cycles may and should overlap. An older release then reports that
+// version, where it would call the journal corrupt.
+func (s *Store) prepareOverlap() error {
+	if s.overlapPrepared || !s.overlapAllowed.Load() || s.wantedFlights() == 1 || s.diskFull.Load() {
+		return nil
+	}
+	err := s.writeFile(path.Join(s.opts.Dir, formatName), []byte(formatText(s.id, overlapFormat)))
+	if isDiskFull(err) {
+		s.noteDiskFull(err)
+		return nil
+	}
+	if err == nil {
+		s.overlapPrepared = true
+		s.journal.AllowOverlap()
+	}
+	return err
+}
 
 // OverlapsCycles reports whether the store starts commit cycles without waiting for the previous cycle's sync.
 func (s *Store) OverlapsCycles() bool { return s.overlapping.Load() }
@@ -38,7 +57,6 @@ func (s *Store) runCommitter() {
 		idle := len(s.flights) == 0 && !s.hasWork()
 		var confirmDue <-chan time.Time
 		if idle && s.journal.Unconfirmed() {
-			confirm.Reset(confirmDelay)
 			confirmDue = confirm.C
 		}
 		var oldestSynced, wakeup, stopping <-chan struct{}
@@ -54,6 +72,9 @@ func (s *Store) runCommitter() {
 		select {
 		case <-oldestSynced:
 			err = s.land()
+			if len(s.flights) == 0 && s.journal.Unconfirmed() {
+				confirm.Reset(confirmDelay)
+			}
 		case <-wakeup:
 			if idle {
 				s.awaitTransaction()
@@ -74,7 +95,9 @@ func (s *Store) runCommitter() {
 			s.turn(false)
 			return
 		}
-		s.turn(len(s.flights) > 0)
+		if len(s.flights) == 0 {
+			s.turn(false)
+		}
 	}
 }
 
@@ -111,7 +134,9 @@ func (s *Store) cycle() error {
 	}
 	s.transactional.Store(false)
 	s.opts.Staging.Lock()
-	s.turn(true)
+	if len(s.flights) == 0 { // otherwise only the end of the oldest cycle is progress
+		s.turn(true)
+	}
 	s.opts.Staging.Unlock()
 	u := s.gather()
 	if s.launch(u) {
@@ -132,6 +157,10 @@ func (s *Store) maxFlights() int {
 	if !s.journal.Overlaps() {
 		return 1
 	}
+	return s.wantedFlights()
+}
+
+func (s *Store) wantedFlights() int {
 	return min(cmp.Or(s.opts.CommitDepth, s.depth.depth()), MaxCommitDepth)
 }
 
@@ -195,6 +224,7 @@ func (s *Store) land() error {
 	}
 	s.flights = slices.Delete(s.flights, 0, 1)
 	s.journal.End(u.flight)
+	s.turn(true)
 	if u.err == nil {
 		s.journaled.Store(u.frames[len(u.frames)-1].LSN + 1)
 		s.lastCycleDirect.Store(false)

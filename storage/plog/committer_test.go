@@ -67,11 +67,13 @@ func TestOverlappingCyclesAreAcknowledgedInOrder(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			k := newOverlapKit(t)
 			stalled := k.stall(op, nil)
-			for range 4 {
+			k.add(100)
+			stuck, _ := k.s.Turns()
+			for range 3 {
 				k.add(100)
 			}
 			k.expect(1, 4) // the fourth record waits for a free slot
-			if _, busy := k.s.Turns(); !busy {
+			if n, busy := k.s.Turns(); !busy || n != stuck {
 				t.Error("the watchdog would not notice the stalled cycle")
 			}
 			if end := k.recovered(k.fs.CrashLosingAll()); end != 1 {
@@ -208,4 +210,49 @@ func TestIdleStoreConfirmsOverlappingCycles(t *testing.T) {
 			t.Errorf("the log ends at %d after a power loss, want 4", end)
 		}
 	})
+}
+
+func TestConfirmationAfterAGapProvesADirectWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newOverlapKit(t)
+		k.add(20 << 10)
+		k.stall(vfs.OpWrite, nil)
+		k.add(100)
+		k.add(100)
+		k.expect(2, 4)
+		disk := k.fs.CrashLosingAll()
+		f, err := disk.Open(k.f.l.segs[0].Name)
+		if err == nil {
+			_, err = f.WriteAt(make([]byte, 512), 8192)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.o.FS = disk
+		if _, err := Open(t.Context(), k.o); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("Open returned %v, want ErrCorrupt", err)
+		}
+	})
+}
+
+func TestFormatRisesOnlyWhenCyclesOverlap(t *testing.T) {
+	for _, tc := range []struct {
+		allowed     bool
+		depth, want int
+	}{{false, 4, formatVersion}, {true, 1, formatVersion}, {true, 4, overlapFormat}} {
+		k := newKit(t, Config{}, func(o *Options) { o.CommitDepth = tc.depth })
+		if tc.allowed {
+			k.s.AllowOverlap()
+		}
+		k.add(rec(1, "", "a"))
+		k.crash(1, Config{})
+		k.add(rec(1, "", "b"))
+		text, err := readFile(k.fs, "data/FORMAT", 4096)
+		if err != nil || string(text) != formatText(k.s.id, tc.want) {
+			t.Errorf("%+v: the format is %q, error %v", tc, text, err)
+		}
+		if k.s.OverlapsCycles() != (tc.want == overlapFormat) {
+			t.Errorf("%+v: after a restart, OverlapsCycles is %v", tc, k.s.OverlapsCycles())
+		}
+	}
 }

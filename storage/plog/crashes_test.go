@@ -292,7 +292,7 @@ func describe(disk *vfs.Mem, o Options) string {
 	disk = disk.CrashKeepingAll()
 	fmt.Fprintln(&b, disk)
 	text, _ := readFile(disk, o.Dir+"/FORMAT", 4096)
-	id, _ := parseFormat(string(text))
+	id, _, _ := parseFormat(string(text))
 	o.FS = disk
 	o.setDefaults()
 	s := &Store{opts: o, id: id}

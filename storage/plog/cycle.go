@@ -53,7 +53,7 @@ func (s *Store) awaitTransaction() {
 	}
 }
 
-// Turns lets a watchdog detect a stuck commit goroutine. n grows whenever a commit cycle begins, ends or
+// Turns lets a watchdog detect a stuck commit goroutine. n grows whenever the oldest commit cycle begins, ends or
 // retries on a full disk, and busy reports whether a cycle is running. If busy stays true and n does not
 // change for a long time, the goroutine is stuck in a write, a sync or an Owner method.
 func (s *Store) Turns() (n uint64, busy bool) {
@@ -93,7 +93,11 @@ type activeCycle struct {
 // gather begins a commit cycle: it applies the queued operations and collects the batches.
 func (s *Store) gather() *activeCycle {
 	u := &activeCycle{Cycle: Cycle{Start: s.opts.Now()}}
-	if u.err = s.deferredCheckpoint(); u.err != nil {
+	u.err = s.deferredCheckpoint()
+	if u.err == nil {
+		u.err = s.prepareOverlap()
+	}
+	if u.err != nil {
 		return u
 	}
 	u.frames, u.parts = s.spareFrames, s.spareParts

@@ -119,9 +119,9 @@ func FuzzNames(f *testing.F) {
 }
 
 func FuzzFormat(f *testing.F) {
-	f.Add(formatText([16]byte{1, 2}))
+	f.Add(formatText([16]byte{1, 2}, formatVersion))
 	f.Fuzz(func(t *testing.T, text string) {
-		if id, err := parseFormat(text); err == nil && formatText(id) != text {
+		if id, version, err := parseFormat(text); err == nil && formatText(id, version) != text {
 			t.Fatalf("%q gives %x", text, id)
 		}
 	})

@@ -510,7 +510,7 @@ func TestFormatFile(t *testing.T) {
 		change func(string) string
 		want   string
 	}{
-		"other version": {func(s string) string { return strings.Replace(s, "storage 1", "storage 2", 1) }, "version 2"},
+		"other version": {func(s string) string { return strings.Replace(s, "storage 1", "storage 3", 1) }, "version 3"},
 		"changed id":    {func(s string) string { return strings.Replace(s, "id ", "id f", 1) }, "id"},
 		"garbage":       {func(string) string { return "hello" }, "not a Chronik format file"},
 	} {

@@ -14,13 +14,18 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// formatVersion is the version of the data directory as a whole.
-const formatVersion = 1
+const formatName = "FORMAT"
+
+// These are the versions of the data directory as a whole.
+const (
+	formatVersion = 1 // of a new directory
+	overlapFormat = 2 // the journal may have files of version 2
+)
 
 // formatText returns the content of the FORMAT file. The file is written last during
 // initialization, so its presence means that the directory is complete.
-func formatText(id [16]byte) string {
-	text := fmt.Sprintf("chronik storage %d\nid %s\n", formatVersion, hex.EncodeToString(id[:]))
+func formatText(id [16]byte, version int) string {
+	text := fmt.Sprintf("chronik storage %d\nid %s\n", version, hex.EncodeToString(id[:]))
 	return text + fmt.Sprintf("crc %08x\n", crc32.Checksum([]byte(text), castagnoli))
 }
 
@@ -28,32 +33,31 @@ func formatText(id [16]byte) string {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // parseFormat is the inverse of formatText.
-func parseFormat(text string) (id [16]byte, err error) {
-	var version int
+func parseFormat(text string) (id [16]byte, version int, err error) {
 	var hexID string
 	if _, err := fmt.Sscanf(text, "chronik storage %d\n", &version); err != nil {
-		return id, errors.New("not a Chronik format file")
+		return id, 0, errors.New("not a Chronik format file")
 	}
-	if version != formatVersion {
-		return id, fmt.Errorf("version %d, this release reads %d", version, formatVersion)
+	if version != formatVersion && version != overlapFormat {
+		return id, 0, fmt.Errorf("version %d, this release reads %d", version, overlapFormat)
 	}
 	if _, err := fmt.Sscanf(text[strings.IndexByte(text, '\n')+1:], "id %s\n", &hexID); err != nil {
-		return id, errors.New("the store id is missing")
+		return id, 0, errors.New("the store id is missing")
 	}
 	b, err := hex.DecodeString(hexID)
 	if err != nil || len(b) != len(id) {
-		return id, errors.New("the store id is malformed")
+		return id, 0, errors.New("the store id is malformed")
 	}
 	id = [16]byte(b)
-	if text != formatText(id) {
-		return id, errors.New("checksum mismatch")
+	if text != formatText(id, version) {
+		return id, 0, errors.New("checksum mismatch")
 	}
-	return id, nil
+	return id, version, nil
 }
 
 // loadFormat reads the FORMAT file, or initializes the directory if there is none.
 func (s *Store) loadFormat() error {
-	name := path.Join(s.opts.Dir, "FORMAT")
+	name := path.Join(s.opts.Dir, formatName)
 	text, err := readFile(s.opts.FS, name, 4096)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s.initDir(name)
@@ -61,9 +65,11 @@ func (s *Store) loadFormat() error {
 	if err != nil {
 		return err
 	}
-	if s.id, err = parseFormat(string(text)); err != nil {
+	id, version, err := parseFormat(string(text))
+	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrFormat, name, err)
 	}
+	s.id, s.overlapPrepared = id, version == overlapFormat
 	return nil
 }
 
@@ -93,7 +99,7 @@ func (s *Store) initDir(name string) error {
 	if _, err := s.writeCheckpoint(first); err != nil {
 		return err
 	}
-	if err := s.writeFile(name, []byte(formatText(s.id))); err != nil {
+	if err := s.writeFile(name, []byte(formatText(s.id, formatVersion))); err != nil {
 		return err
 	}
 	return fsys.SyncDir(path.Dir(path.Clean(dir)))

@@ -105,6 +105,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err != nil {
 		return asCorrupt(err)
 	}
+	if s.overlapPrepared {
+		s.journal.AllowOverlap()
+	}
 	if err := r.finish(rec); err != nil {
 		return err
 	}

@@ -435,7 +435,7 @@ func (r *recovery) finish(rec journal.Recovered) error {
 			r.needsCheckpoint = true // must record the deletion before the log can be re-created
 			continue
 		}
-		if err := r.finishLog(r.logs[key], rec.LastCycle); err != nil {
+		if err := r.finishLog(r.logs[key], rec); err != nil {
 			return err
 		}
 	}
@@ -469,8 +469,8 @@ func (r *recovery) dropLeftStates() error {
 }
 
 // finishLog completes the recovery of one log, or marks it as corrupt.
-func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
-	if l.badExtent != nil && l.badExtentCycle != lastCycle {
+func (r *recovery) finishLog(l *recoveringLog, rec journal.Recovered) error {
+	if l.badExtent != nil && (l.badExtentCycle != rec.LastCycle || rec.Confirmed) {
 		if err := r.replayDamaged(l); err != nil {
 			return err
 		}
@@ -490,7 +490,7 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 		r.s.reportCorruption(l.id, l.broken)
 		return nil
 	}
-	if l.appliedCycle == lastCycle {
+	if l.appliedCycle == rec.LastCycle {
 		r.s.lastCycleDirect.Store(r.s.lastCycleDirect.Load() || len(l.applied) > 0)
 		// The direct writes of the last commit cycle may be only in the page cache, if their sync failed.
 		// They count as durable from now on, so write and sync them again.

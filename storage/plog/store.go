@@ -42,6 +42,7 @@ type Store struct {
 	savePurged      atomic.Bool // checkpoints record each log's PurgedOffset; see PersistPurgedOffsets
 	// nextWriteBehind is the value of unwritten at which the background writer should next write batches to segments.
 	nextWriteBehind atomic.Int64
+	overlapAllowed  atomic.Bool // see AllowOverlap
 	overlapping     atomic.Bool // see OverlapsCycles
 	diskFull        atomic.Bool
 	exhausted       atomic.Bool // the disk is too full even for replicated records; see DiskExhausted
@@ -65,14 +66,15 @@ type Store struct {
 	transactional atomic.Bool
 
 	// These fields belong to the goroutine that runs the commit cycles.
-	lsn         uint64         // log sequence number of the next journal frame
-	flights     []*activeCycle // the overlapping cycles that are not yet acknowledged, oldest first
-	spareFrames []journal.Frame
-	spareParts  []part
-	confirmDue  bool // the next cycle must write a frame; see confirmDelay
-	depth       depthControl
-	liveSync    liveSync
-	diskRate    diskRate
+	lsn             uint64         // log sequence number of the next journal frame
+	flights         []*activeCycle // the overlapping cycles that are not yet acknowledged, oldest first
+	spareFrames     []journal.Frame
+	spareParts      []part
+	overlapPrepared bool // the directory has overlapFormat
+	confirmDue      bool // the next cycle must write a frame; see confirmDelay
+	depth           depthControl
+	liveSync        liveSync
+	diskRate        diskRate
 	// needsCheckpoint is set if the disk was too full for Open to write a checkpoint. The first commit cycle then
 	// writes it. Before that, it syncs the logs in torn, whose last write to a segment was interrupted by a crash.
 	needsCheckpoint bool

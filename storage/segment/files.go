@@ -115,7 +115,7 @@ type Handle struct {
 	err   error
 	dirty atomic.Bool // written since the last Sync
 
-	windows windows
+	windows *windows // a pointer keeps Handle comparable
 
 	// Guarded by Files.mu.
 	users  int
@@ -138,7 +138,7 @@ func (c *Files) get(name string, open func(string) (vfs.File, error)) (*Handle, 
 	c.mu.Lock()
 	h := c.open[name]
 	if h == nil {
-		h = &Handle{files: c, name: name}
+		h = &Handle{files: c, name: name, windows: new(windows)}
 		c.open[name] = h
 	}
 	if h.at != nil {
@@ -282,6 +282,7 @@ func (h *Handle) ReadAt(b []byte, at int64) (int, error) { return h.f.ReadAt(b, 
 // WriteAt writes to the file.
 func (h *Handle) WriteAt(b []byte, at int64) (int, error) {
 	h.dirty.Store(true)
+	defer h.dirty.Store(true) // a concurrent Sync may clear it, and miss this write
 	return h.f.WriteAt(b, at)
 }
 

@@ -59,7 +59,7 @@ func (s *Segment) readCached(files *Files, b []byte, at int64) error {
 
 // copyMapped fills b from a window, if one has all of the bytes. The Handle need not be in use, or even open.
 func (h *Handle) copyMapped(b []byte, at int64) bool {
-	w := &h.windows
+	w := h.windows
 	if !w.mu.TryRLock() {
 		return false
 	}
@@ -84,7 +84,7 @@ func copyUnlessFault(dst, mapped []byte) (ok bool) {
 // examine maps a window if it is new, cached and within the limit. The window counts against the limit for all of
 // windowLife even if it is not mapped, so that the limit also bounds the work of examining.
 func (h *Handle) examine(number, end int64) {
-	c, w := h.files, &h.windows
+	c, w := h.files, h.windows
 	size := min(end-number*windowBytes, windowBytes)
 	cost, total := max(size, leastWindowCost), c.mapped.Load()
 	if total+cost > c.maxMapped || w.examined(number) || !w.mu.TryLock() {
@@ -119,7 +119,7 @@ func (w *windows) examined(number int64) bool {
 
 // withoutWindows unmaps the file, whose windows stay examined. It then calls do, unless that is nil, before any window can be mapped again.
 func (h *Handle) withoutWindows(do func()) {
-	w := &h.windows
+	w := h.windows
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for number, window := range w.byNumber {

@@ -243,3 +243,30 @@
 - reason: The backup tool leaves out a delivery state that has lost a part to damage.
   changes:
     - "server/queue/staterecord: State.Intact: new exported name"
+
+- reason: Overlapping commit cycles span the released storage packages, their configuration, the listener and the simulator.
+  changes:
+    - "server/config: Storage.CommitDepth: new exported name"
+    - "server/http1: Options.Overlaps: new exported name"
+    - "storage/journal: Confirm: new exported name"
+    - "storage/journal: Flight: new exported name"
+    - "storage/journal: Flight.Sync: new exported name"
+    - "storage/journal: Journal.AllowOverlap: new exported name"
+    - "storage/journal: Journal.Begin: new exported name"
+    - "storage/journal: Journal.End: new exported name"
+    - "storage/journal: Journal.Overlaps: new exported name"
+    - "storage/journal: Journal.Unconfirmed: new exported name"
+    - "storage/journal: MaxFlights: new exported name"
+    - "storage/journal: Recovered.Confirmed: new exported name"
+    - "storage/plog: Cycle.Ahead: new exported name"
+    - "storage/plog: MaxCommitDepth: new exported name"
+    - "storage/plog: Options.AckOutOfOrder: new exported name"
+    - "storage/plog: Options.CommitDepth: new exported name"
+    - "storage/plog: Store.AllowOverlap: new exported name"
+    - "storage/plog: Store.OverlapsCycles: new exported name"
+    - "storage/plog: Store.Running: new exported name"
+    - "storage/plog: Store.SyncCycle: new exported name"
+    - "storage/segment: Segment.Early: new exported name"
+    - "storage/segment: Segment.WriteEarly: new exported name"
+    - "storage/vfs: WriteSync: new exported name"
+    - "test/sim: Mutation.AckOutOfOrder: new exported name"

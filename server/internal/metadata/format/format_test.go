@@ -29,7 +29,7 @@ func TestEffective(t *testing.T) {
 }
 
 // A format version must not be raised without a Feature that gates it. The table has the
-// versions of 0.5.0, the last release, except for the unreleased metadata commands 9, pages of locks and journal 2.
+// versions of 0.5.0, the last release, except for the unreleased metadata commands 9, pages of locks and the formats of overlapping cycles.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -50,6 +50,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"storage/journal/file.go", "overlapVersion", "2"},
 		{"storage/plog/checkpoint.go", "checkpointVersion", "5"},
 		{"storage/plog/format.go", "formatVersion", "1"},
+		{"storage/plog/format.go", "overlapFormat", "2"},
 		{"storage/plog/state.go", "stateVersion", "1"},
 		{"storage/record/marker.go", "markerVersion", "0"},
 		{"storage/segment/header.go", "version", "1"},
