@@ -26,6 +26,8 @@ type exchange struct {
 	deadline time.Time
 	assigned chan *conn  // see transport.waiting; nil after a failed dial
 	unwatch  func() bool // set by begin; false means that the request was canceled
+	// unsent means that a connection from an earlier exchange failed before it took a byte of the request.
+	unsent bool
 
 	received sync.WaitGroup // waits for the following fields
 	resp     *http.Response
@@ -42,7 +44,8 @@ type conn struct {
 	limit   io.LimitedReader // below r
 	r       *bufio.Reader
 	w       *bufio.Writer
-	written chan error // the result of each request's write
+	out     countingWriter // below w
+	written chan error     // the result of each request's write
 
 	mu      sync.Mutex
 	pending *exchange // its response has not begun
@@ -50,7 +53,8 @@ type conn struct {
 }
 
 func newConn(o origin, stream, raw net.Conn) *conn {
-	c := &conn{Conn: stream, raw: raw, origin: o, w: bufio.NewWriter(stream), written: make(chan error, 1)}
+	c := &conn{Conn: stream, raw: raw, origin: o, written: make(chan error, 1)}
+	c.out.w, c.w = stream, bufio.NewWriter(&c.out)
 	c.limit.R, c.r = stream, bufio.NewReader(&c.limit)
 	return c
 }
@@ -69,8 +73,28 @@ func (c *conn) begin(x *exchange) bool {
 
 // send writes the request after begin, and waits for the result. A response counts even if the write fails.
 func (c *conn) send(x *exchange) {
-	c.written <- cmp.Or(x.req.Write(c.w), c.w.Flush())
+	before := c.out.n
+	err := cmp.Or(x.req.Write(c.w), c.w.Flush())
+	x.unsent = err != nil && before > 0 && c.out.n == before
+	c.written <- err
 	x.received.Wait()
+}
+
+type countingWriter struct {
+	w io.Writer
+	n int64
+}
+
+// Write implements io.Writer.
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// ReadFrom lets a large body bypass the small buffer above c.
+func (c *countingWriter) ReadFrom(r io.Reader) (int64, error) {
+	return io.Copy(struct{ io.Writer }{c}, r)
 }
 
 // receive completes the next exchange. If the connection can carry another, it returns the result of reuse.

@@ -49,13 +49,11 @@ func (t *transport) roundTrip(req *http.Request, timeout time.Duration, body *re
 			return nil, transportFailure(errInvalidHeader, false, timeout)
 		}
 	}
-	x := &exchange{req: req, origin: origin{req.URL.Scheme, req.URL.Host}, deadline: time.Now().Add(timeout), body: body}
-	c := t.take(x)
-	for c != nil && !c.begin(x) { // the endpoint has just closed a connection that was idle
-		c = t.take(x)
-	}
-	if c != nil {
-		c.send(x)
+	deadline := time.Now().Add(timeout)
+	x, connected := t.exchange(req, deadline, body)
+	for x.unsent && req.GetBody != nil && time.Now().Before(deadline) { // the endpoint has reset a connection that was idle
+		req.Body, _ = req.GetBody() // cannot fail for a body in memory
+		x, connected = t.exchange(req, deadline, body)
 	}
 	if x.err == nil {
 		return x.resp, breaker.Failure{}
@@ -63,7 +61,20 @@ func (t *transport) roundTrip(req *http.Request, timeout time.Duration, body *re
 	if !time.Now().Before(x.deadline) {
 		x.err = context.DeadlineExceeded
 	}
-	return nil, transportFailure(cmp.Or(req.Context().Err(), x.err), c != nil, timeout)
+	return nil, transportFailure(cmp.Or(req.Context().Err(), x.err), connected, timeout)
+}
+
+// exchange sends a request on one connection.
+func (t *transport) exchange(req *http.Request, deadline time.Time, body *responseBody) (x *exchange, connected bool) {
+	x = &exchange{req: req, origin: origin{req.URL.Scheme, req.URL.Host}, deadline: deadline, body: body}
+	c := t.take(x)
+	for c != nil && !c.begin(x) { // the endpoint has just closed a connection that was idle
+		c = t.take(x)
+	}
+	if c != nil {
+		c.send(x)
+	}
+	return x, c != nil
 }
 
 // take returns an idle connection or a new connection. Otherwise it sets x.err.
