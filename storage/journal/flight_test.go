@@ -227,3 +227,29 @@ func TestVersion2Fixture(t *testing.T) {
 		t.Errorf("replayed %q, want %q", got, want)
 	}
 }
+
+// A new life must not leave frames behind that it repeats.
+func TestRetryStaysInItsLife(t *testing.T) {
+	k := newKit(t)
+	faults := vfs.NewFault(k.fs)
+	k.opts.FS = faults
+	var err error
+	if k.j, _, err = Open(t.Context(), k.opts, Start{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	k.write(1, 100)
+	k.j.AllowOverlap()
+	faults.Add(vfs.Rule{Op: vfs.OpWrite, Times: 1, Short: 512, Err: syscall.ENOSPC})
+	if err := k.j.Write(k.cycle(5, 200)); !vfs.IsFull(err) {
+		t.Fatalf("the write returned %v", err)
+	}
+	if err := k.j.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	k.write(5, 200)
+	k.write(1, 100)
+	if !k.j.Overlaps() {
+		t.Error("no new life has begun after the retry")
+	}
+	same(t, k.mustOpen(Start{Begun: true}), k.frames)
+}

@@ -60,6 +60,7 @@ type Journal struct {
 
 	// Of the goroutine that calls Write.
 	pos    int64  // in cur, where the next cycle starts
+	torn   bool   // the last write has failed, and its retry must overwrite what it has left at pos
 	fresh  []byte // first page of cur, until it is written
 	buf    []byte
 	header [FrameBytes]byte

@@ -39,6 +39,7 @@ func (j *Journal) Write(frames []Frame) error {
 			return err
 		}
 		end, err := j.writePart(cycle, frames[:n], n == len(frames))
+		j.torn = err != nil
 		if err != nil {
 			return fmt.Errorf("write %s: %w", j.cur.name, err)
 		}
@@ -98,7 +99,7 @@ func (j *Journal) fit(cycle uint64, frames []Frame) (int, error) {
 
 // upgrades reports whether the current life should end early, for a life in which cycles may overlap.
 func (j *Journal) upgrades() bool {
-	if !j.mayOverlap || j.cur.overlaps || !j.cur.begun {
+	if !j.mayOverlap || j.cur.overlaps || !j.cur.begun || j.torn {
 		return false
 	}
 	j.mu.Lock()

@@ -22,6 +22,9 @@ const MaxCommitDepth = journal.MaxFlights
 // any of them for a torn write, so another cycle then records that they are durable.
 const confirmDelay = 100 * time.Millisecond
 
+// overlapRetryDelay is the pause after a failure to raise the directory's format.
+const overlapRetryDelay = time.Minute
+
 // AllowOverlap lets commit cycles overlap. Before the first of them does, the directory gets a format that releases up
 // to 0.5.0 cannot open, and the store then remembers this call.
 func (s *Store) AllowOverlap() { s.overlapAllowed.Store(true) }
@@ -29,19 +32,18 @@ func (s *Store) AllowOverlap() { s.overlapAllowed.Store(true) }
 // prepareOverlap raises the directory's format once cycles may and should overlap. An older release then reports that
 // version, where it would call the journal corrupt.
 func (s *Store) prepareOverlap() error {
-	if s.overlapPrepared || !s.overlapAllowed.Load() || s.wantedFlights() == 1 || s.diskFull.Load() {
+	if s.overlapPrepared || !s.overlapAllowed.Load() || s.wantedFlights() == 1 || s.overlapRetry != 0 && s.opts.Monotonic() < s.overlapRetry {
 		return nil
 	}
 	err := s.writeFile(path.Join(s.opts.Dir, formatName), []byte(formatText(s.id, overlapFormat)))
-	if isDiskFull(err) {
-		s.noteDiskFull(err)
-		return nil
+	if err != nil { // cycles can go on alone, unless a sync has failed
+		s.opts.Logger.Warn("commit cycles cannot overlap yet", "error", err)
+		s.overlapRetry = s.opts.Monotonic() + overlapRetryDelay
+		return s.failure()
 	}
-	if err == nil {
-		s.overlapPrepared = true
-		s.journal.AllowOverlap()
-	}
-	return err
+	s.overlapPrepared = true
+	s.journal.AllowOverlap()
+	return nil
 }
 
 // OverlapsCycles reports whether the store starts commit cycles without waiting for the previous cycle's sync.

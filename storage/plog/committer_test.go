@@ -256,3 +256,14 @@ func TestFormatRisesOnlyWhenCyclesOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestCyclesGoOnIfTheFormatCannotRise(t *testing.T) {
+	x := newFaulty(t, func(o *Options) { o.CommitDepth = 4 })
+	failing := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "FORMAT.tmp", Err: syscall.EMFILE})
+	x.s.AllowOverlap()
+	x.add(rec(1, "", "a"))
+	x.add(rec(1, "", "b"))
+	if failing.Hits() != 1 || x.s.OverlapsCycles() {
+		t.Errorf("%d attempts, and OverlapsCycles is %v", failing.Hits(), x.s.OverlapsCycles())
+	}
+}

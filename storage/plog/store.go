@@ -70,8 +70,9 @@ type Store struct {
 	flights         []*activeCycle // the overlapping cycles that are not yet acknowledged, oldest first
 	spareFrames     []journal.Frame
 	spareParts      []part
-	overlapPrepared bool // the directory has overlapFormat
-	confirmDue      bool // the next cycle must write a frame; see confirmDelay
+	overlapPrepared bool          // the directory has overlapFormat
+	overlapRetry    time.Duration // when to try again to raise it, on Options.Monotonic; 0 before a failure
+	confirmDue      bool          // the next cycle must write a frame; see confirmDelay
 	depth           depthControl
 	liveSync        liveSync
 	diskRate        diskRate
