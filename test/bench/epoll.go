@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -179,8 +180,12 @@ func (g *generator) openLoop() error {
 			scheduled++
 		}
 		for len(g.late) > 0 && len(g.free) > 0 {
-			c := g.free[len(g.free)-1]
-			g.free = g.free[:len(g.free)-1]
+			i := len(g.free) - 1
+			if g.next < int64(g.plan.Connections) {
+				i = 0 // A server closes a connection that sends no first request.
+			}
+			c := g.free[i]
+			g.free = slices.Delete(g.free, i, i+1)
 			if err := g.send(c, g.late[0]); err != nil {
 				return err
 			}
