@@ -86,7 +86,7 @@ func newPlan(s selection) (plan, error) {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
 	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
-	p.commitDepth = pick(p.random("commit depth"), 0, 2, 8)
+	p.commitDepth = pick(p.random("commit depth"), 8, 2, 0)
 	p.idempotencyBytes = pick[int64](p.random("spills"), 0, 512, 4<<10)
 	p.hashBits = pick(p.random("hash bits"), 0, 2, 5)
 	p.indexDamage = pick(p.random("index damage"), 0, 0.1, 0.5)
