@@ -383,7 +383,8 @@ func TestUpgradeToUsers(t *testing.T) {
 		!strings.Contains(said, "security_not_ready") {
 		t.Errorf("a first user, while node 1 has no secret file and node 3 is old: %v, %s", err, said)
 	}
-	u.roll(three, u.bin, secured...)
+	// The old release opens this directory again below. It could not if slow syncs had made commit cycles overlap.
+	u.roll(three, u.bin, append(secured, "--commit-depth=1")...)
 	u.roll(one, u.bin, secured...)
 	password, said, err := u.command(one, "user", "create", "alice", "--role", "admin")
 	if err != nil {
