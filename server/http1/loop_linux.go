@@ -57,7 +57,7 @@ type loop struct {
 
 	overlaps bool // the log store's commit cycles overlap; see overlap_linux.go
 	group    group
-	input    *inputWatch // set while overlaps is
+	input    *inputWatch // nil until commit cycles have overlapped
 
 	// serving is the connection being served now. suspect is the one that the watchdog (rescue) saw at its last check.
 	serving, suspect atomic.Pointer[loopConn]

@@ -259,3 +259,24 @@ func TestNewLogger(t *testing.T) {
 		}
 	}
 }
+
+func TestOverlappedCyclesAreCounted(t *testing.T) {
+	registry := NewRegistry("v1")
+	m := NewMetrics(registry)
+	for _, ahead := range []int{0, 1, 3} {
+		m.ObserveCycle(&plog.Cycle{Ahead: ahead})
+	}
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got float64
+	for _, f := range families {
+		if f.GetName() == "chronik_commit_cycles_overlapped_total" {
+			got = f.GetMetric()[0].GetCounter().GetValue()
+		}
+	}
+	if got != 2 {
+		t.Errorf("%v overlapped cycles, want 2", got)
+	}
+}

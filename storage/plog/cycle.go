@@ -85,7 +85,7 @@ type activeCycle struct {
 	directs int // number of logs that are written directly to segments
 	err     error
 
-	// These fields belong to a cycle that may overlap others; see overlap.go.
+	// These fields belong to a cycle that may overlap others; see committer.go.
 	flight *journal.Flight
 	synced chan struct{} // is closed when End and err are set
 }
