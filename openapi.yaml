@@ -650,6 +650,8 @@ paths:
             Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Closed: {$ref: '#/components/headers/Log-Closed'}
+            Log-May-Be-Truncated: {$ref: '#/components/headers/Log-May-Be-Truncated'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
             Log-Warning: {$ref: '#/components/headers/Log-Warning'}
@@ -720,6 +722,7 @@ paths:
         - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
+        - {$ref: '#/components/parameters/Close'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -741,6 +744,80 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+    delete:
+      operationId: eraseKey
+      tags: [keys]
+      summary: Erase the records of a key
+      description: >-
+        Once the request has succeeded, reads by key and conditions see none of the key's records, and the key can start
+        again. Its unfinished jobs are canceled. The records leave all files within the topic's
+        `chronik.erase.max.lag.ms`. Until then, reads of the whole topic and Kafka consumers may still get them. Offsets
+        and other keys do not change.
+
+
+        A repeated request also erases what was written in between, unless it has the same `Idempotency-Key`.
+      parameters:
+        - name: key
+          in: query
+          required: true
+          description: The key. Can be any bytes, percent-encoded.
+          allowEmptyValue: true
+          schema: {type: string}
+          example: customer-17
+        - name: purge
+          in: query
+          description: >-
+            Remove the records from the files at once, with those of all earlier erasures in the same partitions. This
+            rewrites segments, so set it only on the last of many requests.
+          schema: {type: boolean, default: false}
+        - {$ref: '#/components/parameters/KeySchema'}
+      responses:
+        '202':
+          description: The key is erased, and its records are leaving the files.
+          headers:
+            Location:
+              description: The path of the erasure's progress.
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasure'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/erasures/{erasure}:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - name: erasure
+        in: path
+        required: true
+        description: The `id` of an erasure. It does not contain the key.
+        schema: {type: string}
+    get:
+      operationId: describeErasure
+      tags: [keys]
+      summary: Get the progress of an erasure
+      responses:
+        '200':
+          description: The erasure.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasure'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/records:
     get:
       operationId: readTopics
@@ -789,6 +866,8 @@ paths:
             Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Closed: {$ref: '#/components/headers/Log-Closed'}
+            Log-May-Be-Truncated: {$ref: '#/components/headers/Log-May-Be-Truncated'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
             Log-Warning: {$ref: '#/components/headers/Log-Warning'}
@@ -918,6 +997,7 @@ paths:
         - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
+        - {$ref: '#/components/parameters/Close'}
         - name: infer_types
           in: query
           description: >-
@@ -1052,6 +1132,8 @@ paths:
             Log-As-Of: {$ref: '#/components/headers/Log-As-Of'}
             Log-Missed: {$ref: '#/components/headers/Log-Missed'}
             Log-Missed-Omitted: {$ref: '#/components/headers/Log-Missed-Omitted'}
+            Log-Closed: {$ref: '#/components/headers/Log-Closed'}
+            Log-May-Be-Truncated: {$ref: '#/components/headers/Log-May-Be-Truncated'}
             Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Search-Failed: {$ref: '#/components/headers/Log-Search-Failed'}
             Log-Warning: {$ref: '#/components/headers/Log-Warning'}
@@ -1124,6 +1206,7 @@ paths:
         - {$ref: '#/components/parameters/LogAsOf'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
         - {$ref: '#/components/parameters/Ttl'}
+        - {$ref: '#/components/parameters/Close'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -5587,10 +5670,21 @@ components:
       name: ttl
       in: query
       description: >-
-        On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number
-        of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the
-        leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+        When the key expires: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record
+        header `chronik-expires-at`. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+
+
+        On a compacted topic, the key then has no value, and the leader writes a tombstone. On any other topic, the key's
+        whole history is erased, which requires the Delete permission or the topic config `chronik.key.ttl.writers`.
       schema: {type: string}
+    Close:
+      name: close
+      in: query
+      description: >-
+        End the key's stream with this record, or with the last record of this batch. Followers of the key end, and
+        further appends get 409 `stream_closed` until the key is erased or expires. The records of a batch must have the
+        same key and fit into one `max.message.bytes`; they are stored together or not at all.
+      schema: {type: boolean, default: false}
     FenceQuery:
       name: fence
       in: query
@@ -5752,7 +5846,9 @@ components:
     Tail:
       name: tail
       in: query
-      description: Start this many offsets before the end of each partition. Later pages keep the same starting point.
+      description: >-
+        Start this many offsets before the end of each partition, or with `key`, this many records before the key's end.
+        Later pages keep the same starting point.
       schema: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
     Limit:
       name: limit
@@ -6085,6 +6181,12 @@ components:
         `missed` as JSON, for one partition. Gaps found after the response has started are sent in the trailer.
       schema: {type: string}
       example: '{"partition":0,"offset":100,"log_start_offset":250}'
+    Log-Closed:
+      description: The field `closed` of a page. A long response sends it as a trailer.
+      schema: {type: boolean}
+    Log-May-Be-Truncated:
+      description: The field `may_be_truncated` of a page. A long response may send it as a trailer.
+      schema: {type: boolean}
     Log-As-Of:
       description: >-
         The time of the cluster's latest rewind in Unix milliseconds. Absent if there was none, which equals `0`. Store it
@@ -6162,8 +6264,8 @@ components:
           example: {partition: 0}
     StreamOver:
       description: >-
-        The event stream identified by `Last-Event-ID` has already reached its `limit`, `end` or `until`. Do not
-        reconnect. To read further, pass the event ID as `cursor`.
+        The event stream identified by `Last-Event-ID` has already reached its `limit`, `end` or `until`, or the end of
+        a closed key. Do not reconnect. To read further, pass the event ID as `cursor`.
     NotModified:
       description: The client's cached response is still current.
       headers:
@@ -6293,8 +6395,8 @@ components:
 
         A read returns `Record` objects. A live stream sends `{"heartbeat":{…}}` after at most 15 seconds of inactivity,
         and any search sends it every second. The last line is either `{"error":Problem}` or `{"end":{…}}`, which has
-        the position to resume from and a `reason`: `tail`, `end`, `limit`, `shutdown` or `slow_reader`. A stream with
-        neither was truncated.
+        the position to resume from and a `reason`: `tail`, `end`, `limit`, `closed`, `shutdown` or `slow_reader`. A
+        stream with neither was truncated. In a read by key, these lines can have `closed` and `may_be_truncated`.
 
 
         A batch write takes `BatchRecord` objects and returns one `BatchResultItem` for each. Errors include their
@@ -6311,8 +6413,8 @@ components:
 
         - `heartbeat`: the same page without records, sent after at most 15 seconds of inactivity.
 
-        - `end`: like `heartbeat`, with a `reason`: `end`, `limit`, `shutdown` or `slow_reader`. After `shutdown` or
-        `slow_reader`, reconnect to continue.
+        - `end`: like `heartbeat`, with a `reason`: `end`, `limit`, `closed`, `shutdown` or `slow_reader`. After
+        `shutdown` or `slow_reader`, reconnect to continue.
 
         - `error`: a `Problem`. Also used for retryable failures at the start of the stream.
     TopicSpec:
@@ -6648,7 +6750,45 @@ components:
         more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
+        closed: {$ref: '#/components/schemas/Closed'}
+        may_be_truncated: {$ref: '#/components/schemas/MayBeTruncated'}
         warnings: {type: array, items: {type: string}, description: Present if the search has a `type_mismatch`.}
+    Closed:
+      type: boolean
+      description: Present in a read by key that has reached the end of a closed stream.
+    MayBeTruncated:
+      type: boolean
+      description: >-
+        Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the
+        first records.
+    Erasure:
+      type: object
+      required: [id, url, topic, state, requested_at, due_at, remaining]
+      properties:
+        id: {type: string}
+        url: {type: string, description: The path of the progress.}
+        topic: {type: string}
+        state: {type: string, enum: [pending, done], description: 'The state is `done` once `remaining` is empty.'}
+        requested_at: {type: string, format: date-time}
+        due_at:
+          type: string
+          format: date-time
+          description: When the records leave all running replicas and standbys, and tiered storage, at the latest.
+        remaining:
+          type: array
+          items: {$ref: '#/components/schemas/ErasureHolder'}
+        warnings: {type: array, items: {type: string}}
+    ErasureHolder:
+      type: object
+      description: A place that may still have the erased records.
+      required: [kind, detail]
+      properties:
+        kind: {type: string, description: '`replica`, `tiered_storage`, `backup`, `restore_points`, `standby` or `queue`.'}
+        partition: {type: integer, format: int32}
+        node: {type: integer, format: int32}
+        name: {type: string, description: The name of a standby or a queue.}
+        until: {type: string, format: date-time, description: 'When the records leave it, if that is known.'}
+        detail: {type: string}
     PartitionPosition:
       type: object
       required: [partition, next_offset, high_watermark, log_start_offset]
@@ -6670,6 +6810,8 @@ components:
         more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
+        closed: {$ref: '#/components/schemas/Closed'}
+        may_be_truncated: {$ref: '#/components/schemas/MayBeTruncated'}
         warnings:
           type: array
           items: {type: string}
@@ -6778,7 +6920,7 @@ components:
           items: {type: string}
           description: >-
             Present if the body had no record, or was written as one record but looks like a file name or a file without its
-            line breaks.
+            line breaks. Also present if a conditional append begins a history that retention or compaction will cut.
     BatchResultItem:
       type: object
       description: The position of a stored record or record batch, or the error that it failed with.
@@ -6805,6 +6947,10 @@ components:
         offset: {$ref: '#/components/schemas/Offset'}
         timestamp: {type: integer, format: int64, description: 'The record''s timestamp, in Unix milliseconds.'}
         duplicate: {type: boolean, description: Whether an earlier request already wrote this record.}
+        warnings:
+          type: array
+          items: {type: string}
+          description: Present if a conditional append begins a history that retention or compaction will cut.
     Accepted:
       type: object
       required: [partition]
@@ -9802,6 +9948,7 @@ components:
         - unusable_restore_point
         - object_store_not_configured
         - object_store_taken
+        - stream_closed
         - record_lost
         - offset_trimmed
         - offset_conflict
@@ -10411,6 +10558,14 @@ components:
       retryable: false
       outcome: not_applied
       description: The ID was never used, has expired or belongs to another user. Check `id` and `owner`.
+    stream_closed:
+      title: The key's stream is closed
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        The record at `current_offset` has closed the key's stream. Write to another key, or erase this key to start it
+        again.
     record_lost:
       title: The key's newest record was lost
       status: 409

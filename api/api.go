@@ -114,6 +114,8 @@ type Deps struct {
 	Webhooks Webhooks
 	// Requests makes administrative requests safe to retry. Nil: they ignore Idempotency-Key.
 	Requests RequestLog
+	// Holders are the services, besides the broker, that can have the records of an erased key.
+	Holders []ErasureHolders
 	// Schemas is the schema registry. Nil: there is none.
 	Schemas *schema.Registry
 	// CheckStore tests the object store from every node. Nil: there is no store.

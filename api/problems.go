@@ -91,6 +91,7 @@ const (
 	CodeInTransaction        = problem.CodeInTransaction
 	CodeUnknownTransaction   = problem.CodeUnknownTransaction
 	CodeOffsetTrimmed        = problem.CodeOffsetTrimmed
+	CodeStreamClosed         = problem.CodeStreamClosed
 	CodeRecordLost           = problem.CodeRecordLost
 	CodeOffsetConflict       = problem.CodeOffsetConflict
 	CodeFenced               = problem.CodeFenced

@@ -143,6 +143,7 @@ var sentinels = [...]mapping{
 	{partition.ErrOffsetConflict, codeInvalidRequest},
 	{partition.ErrFenced, codeInvalidRequest},
 	{partition.ErrKeyPrecondition, codeInvalidRequest},
+	{partition.ErrStreamClosed, codeInvalidRequest},
 	{partition.ErrSequenceGap, codeOutOfOrderSequence},
 	{partition.ErrDuplicateSequence, codeDuplicateSequence},
 	{partition.ErrStaleEpoch, codeInvalidProducerEpoch},

@@ -29,7 +29,7 @@ func ForwardedErrors() forward.Errors {
 		27: record.ErrCRC, 28: record.ErrCorrupt, 29: record.ErrInvalid, 30: plog.ErrCorrupt,
 		31: forward.ErrMalformed, 32: ErrNotRestoring, 33: partition.ErrInTransaction, 34: partition.ErrKeyInTransaction,
 		35: ErrNotAdmitted, 36: ErrObjectStoreUnavailable, 37: ErrMirroredTopic, 38: partition.ErrLayoutChanged,
-		39: partition.ErrReadOnly,
+		39: partition.ErrReadOnly, 40: partition.ErrStreamClosed,
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 func dependsOnLogState(cause error) bool {
 	return cause != nil && slices.ContainsFunc([]error{
 		partition.ErrOffsetBeyondEnd, partition.ErrOffsetConflict, partition.ErrFenced, partition.ErrKeyPrecondition,
+		partition.ErrStreamClosed,
 		partition.ErrSequenceGap, partition.ErrDuplicateSequence, partition.ErrStaleEpoch, partition.ErrIdempotencyMismatch,
 		partition.ErrInTransaction, partition.ErrKeyInTransaction,
 	}, func(err error) bool { return errors.Is(cause, err) })

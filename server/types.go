@@ -33,6 +33,8 @@ type (
 	Integrity            = domain.Integrity            // the damage that the nodes have reported
 	Losses               = domain.Losses               // the damaged ranges of a topic that were set aside
 	Entry                = domain.Entry                // a named value of the metadata
+	Erasure              = domain.Erasure              // a request that has erased a key
+	Holder               = domain.Holder               // a place that may still have the records of an Erasure
 	Growth               = domain.Growth               // a request to add partitions to a topic
 	Listeners            = domain.Listeners            // the advertised addresses of a node's named listeners
 	Mutation             = domain.Mutation             // disables safeguards, to check that tests then fail

@@ -36,6 +36,24 @@ func (e Encoding) Valid() bool {
 	}
 }
 
+// Defines values for ErasureState.
+const (
+	Done    ErasureState = "done"
+	Pending ErasureState = "pending"
+)
+
+// Valid indicates whether the value is a known member of the ErasureState enum.
+func (e ErasureState) Valid() bool {
+	switch e {
+	case Done:
+		return true
+	case Pending:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for ErrorCode.
 const (
 	Acknowledged                ErrorCode = "acknowledged"
@@ -137,6 +155,7 @@ const (
 	SourceUnavailable           ErrorCode = "source_unavailable"
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
+	StreamClosed                ErrorCode = "stream_closed"
 	Throttled                   ErrorCode = "throttled"
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
@@ -370,6 +389,8 @@ func (e ErrorCode) Valid() bool {
 	case StaleProducerEpoch:
 		return true
 	case StoreFailed:
+		return true
+	case StreamClosed:
 		return true
 	case Throttled:
 		return true
@@ -1776,7 +1797,7 @@ type BatchResult struct {
 	MissingKeys *int64            `json:"missing_keys,omitempty"`
 	Results     []BatchResultItem `json:"results"`
 
-	// Warnings Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks.
+	// Warnings Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks. Also present if a conditional append begins a history that retention or compaction will cut.
 	Warnings *[]string `json:"warnings,omitempty"`
 
 	// Written The number of records written. Present only in a summary response (`return=minimal`).
@@ -1805,6 +1826,9 @@ type BatchResultItem struct {
 
 // Bytes Opaque bytes.
 type Bytes = openapi_types.File
+
+// Closed Present in a read by key that has reached the end of a closed stream.
+type Closed = bool
 
 // Cluster defines model for Cluster.
 type Cluster struct {
@@ -2031,6 +2055,42 @@ type EntryBackup struct {
 	Value []byte `json:"value"`
 }
 
+// Erasure defines model for Erasure.
+type Erasure struct {
+	// DueAt When the records leave all running replicas and standbys, and tiered storage, at the latest.
+	DueAt       time.Time       `json:"due_at"`
+	Id          string          `json:"id"`
+	Remaining   []ErasureHolder `json:"remaining"`
+	RequestedAt time.Time       `json:"requested_at"`
+
+	// State The state is `done` once `remaining` is empty.
+	State ErasureState `json:"state"`
+	Topic string       `json:"topic"`
+
+	// Url The path of the progress.
+	Url      string    `json:"url"`
+	Warnings *[]string `json:"warnings,omitempty"`
+}
+
+// ErasureState The state is `done` once `remaining` is empty.
+type ErasureState string
+
+// ErasureHolder A place that may still have the erased records.
+type ErasureHolder struct {
+	Detail string `json:"detail"`
+
+	// Kind `replica`, `tiered_storage`, `backup`, `restore_points`, `standby` or `queue`.
+	Kind string `json:"kind"`
+
+	// Name The name of a standby or a queue.
+	Name      *string `json:"name,omitempty"`
+	Node      *int32  `json:"node,omitempty"`
+	Partition *int32  `json:"partition,omitempty"`
+
+	// Until When the records leave it, if that is known.
+	Until *time.Time `json:"until,omitempty"`
+}
+
 // ErrorCode A stable, machine-readable error code. `components.x-problems` lists the status, retryability, outcome and remedy of each code.
 type ErrorCode string
 
@@ -2038,7 +2098,7 @@ type ErrorCode string
 //
 // - `records`: a `RecordPage` or `TopicPage` with an array of records. `partitions` lists only the partition that they came from. With `format=messages`, each record is instead sent as an unnamed event whose data is a `Record`.
 // - `heartbeat`: the same page without records, sent after at most 15 seconds of inactivity.
-// - `end`: like `heartbeat`, with a `reason`: `end`, `limit`, `shutdown` or `slow_reader`. After `shutdown` or `slow_reader`, reconnect to continue.
+// - `end`: like `heartbeat`, with a `reason`: `end`, `limit`, `closed`, `shutdown` or `slow_reader`. After `shutdown` or `slow_reader`, reconnect to continue.
 // - `error`: a `Problem`. Also used for retryable failures at the start of the stream.
 type EventStream = string
 
@@ -2448,6 +2508,9 @@ type Login struct {
 	Token *string `json:"token,omitempty"`
 }
 
+// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+type MayBeTruncated = bool
+
 // Mirror defines model for Mirror.
 type Mirror struct {
 	CreatedAt time.Time `json:"created_at"`
@@ -2808,7 +2871,7 @@ type Missed = []struct {
 
 // NdjsonStream Newline-delimited JSON, with one object per line.
 //
-// A read returns `Record` objects. A live stream sends `{"heartbeat":{…}}` after at most 15 seconds of inactivity, and any search sends it every second. The last line is either `{"error":Problem}` or `{"end":{…}}`, which has the position to resume from and a `reason`: `tail`, `end`, `limit`, `shutdown` or `slow_reader`. A stream with neither was truncated.
+// A read returns `Record` objects. A live stream sends `{"heartbeat":{…}}` after at most 15 seconds of inactivity, and any search sends it every second. The last line is either `{"error":Problem}` or `{"end":{…}}`, which has the position to resume from and a `reason`: `tail`, `end`, `limit`, `closed`, `shutdown` or `slow_reader`. A stream with neither was truncated. In a read by key, these lines can have `closed` and `may_be_truncated`.
 //
 // A batch write takes `BatchRecord` objects and returns one `BatchResultItem` for each. Errors include their `line` number. A final `{"error":Problem}` without `line` means that the rest of the body was not read.
 type NdjsonStream = string
@@ -3206,6 +3269,9 @@ type Produced struct {
 
 	// Timestamp The record's timestamp, in Unix milliseconds.
 	Timestamp int64 `json:"timestamp"`
+
+	// Warnings Present if a conditional append begins a history that retention or compaction will cut.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // ProducerBackup defines model for ProducerBackup.
@@ -3857,11 +3923,17 @@ type Record struct {
 
 // RecordPage defines model for RecordPage.
 type RecordPage struct {
+	// Closed Present in a read by key that has reached the end of a closed stream.
+	Closed *Closed `json:"closed,omitempty"`
+
 	// Cursor Pass as `cursor` to continue the read.
 	Cursor           *string `json:"cursor,omitempty"`
 	HighWatermark    Offset  `json:"high_watermark"`
 	LastStableOffset *Offset `json:"last_stable_offset,omitempty"`
 	LogStartOffset   Offset  `json:"log_start_offset"`
+
+	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+	MayBeTruncated *MayBeTruncated `json:"may_be_truncated,omitempty"`
 
 	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 	Missed *Missed `json:"missed,omitempty"`
@@ -4653,8 +4725,14 @@ type TopicList struct {
 
 // TopicPage defines model for TopicPage.
 type TopicPage struct {
+	// Closed Present in a read by key that has reached the end of a closed stream.
+	Closed *Closed `json:"closed,omitempty"`
+
 	// Cursor Pass as `cursor` to continue the read.
 	Cursor string `json:"cursor"`
+
+	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+	MayBeTruncated *MayBeTruncated `json:"may_be_truncated,omitempty"`
 
 	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
 	Missed *Missed `json:"missed,omitempty"`
@@ -5098,6 +5176,9 @@ type Bom = bool
 // Clamp defines model for Clamp.
 type Clamp = bool
 
+// Close defines model for Close.
+type Close = bool
+
 // Columns defines model for Columns.
 type Columns = string
 
@@ -5481,7 +5562,7 @@ type ReadTopicsParams struct {
 	// Timestamp Start at the first record at or after this time. Accepts Unix milliseconds, Unix seconds with a fraction (`1797465600.25`), or a time in the format of `from`. An integer with 10 digits is read as seconds, and one with 16 digits as microseconds.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end of each partition. Later pages keep the same starting point.
+	// Tail Start this many offsets before the end of each partition, or with `key`, this many records before the key's end. Later pages keep the same starting point.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// Until Stop each partition before its first record at or after this time, in the format of `from`. That record is looked up when the request arrives. A live stream also stops there, and rejects a time in the future.
@@ -5635,8 +5716,13 @@ type ProduceBatchParams struct {
 	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
-	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	// Ttl When the key expires: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	//
+	// On a compacted topic, the key then has no value, and the leader writes a tombstone. On any other topic, the key's whole history is erased, which requires the Delete permission or the topic config `chronik.key.ttl.writers`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
+
+	// Close End the key's stream with this record, or with the last record of this batch. Followers of the key end, and further appends get 409 `stream_closed` until the key is erased or expires. The records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all.
+	Close *Close `form:"close,omitempty" json:"close,omitempty"`
 
 	// InferTypes For `text/csv`, keep numbers and booleans, and make empty cells null. A cell with a leading zero, a plus sign or an exponent stays a string, and so does a number of 2^53 or more. A column with both numbers and strings gets a warning.
 	InferTypes *bool `form:"infer_types,omitempty" json:"infer_types,omitempty"`
@@ -5878,7 +5964,9 @@ type PutKeyParams struct {
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
 
-	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	// Ttl When the key expires: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	//
+	// On a compacted topic, the key then has no value, and the leader writes a tombstone. On any other topic, the key's whole history is erased, which requires the Delete permission or the topic config `chronik.key.ttl.writers`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches. An append needs a key, whose ETag is the offset of its last record, and cannot also have `expect_key_offset`.
@@ -5992,7 +6080,7 @@ type ReadPartitionParams struct {
 	// Timestamp Start at the first record at or after this time. Accepts Unix milliseconds, Unix seconds with a fraction (`1797465600.25`), or a time in the format of `from`. An integer with 10 digits is read as seconds, and one with 16 digits as microseconds.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end of each partition. Later pages keep the same starting point.
+	// Tail Start this many offsets before the end of each partition, or with `key`, this many records before the key's end. Later pages keep the same starting point.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// End Stop before this offset. Also applies to live streams.
@@ -6141,8 +6229,13 @@ type ProduceToPartitionParams struct {
 	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
-	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	// Ttl When the key expires: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	//
+	// On a compacted topic, the key then has no value, and the leader writes a tombstone. On any other topic, the key's whole history is erased, which requires the Delete permission or the topic config `chronik.key.ttl.writers`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
+
+	// Close End the key's stream with this record, or with the last record of this batch. Followers of the key end, and further appends get 409 `stream_closed` until the key is erased or expires. The records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all.
+	Close *Close `form:"close,omitempty" json:"close,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -6303,7 +6396,7 @@ type ReadTopicParams struct {
 	// Timestamp Start at the first record at or after this time. Accepts Unix milliseconds, Unix seconds with a fraction (`1797465600.25`), or a time in the format of `from`. An integer with 10 digits is read as seconds, and one with 16 digits as microseconds.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end of each partition. Later pages keep the same starting point.
+	// Tail Start this many offsets before the end of each partition, or with `key`, this many records before the key's end. Later pages keep the same starting point.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// Until Stop each partition before its first record at or after this time, in the format of `from`. That record is looked up when the request arrives. A live stream also stops there, and rejects a time in the future.
@@ -6439,8 +6532,13 @@ type ProduceRecordParams struct {
 	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
-	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	// Ttl When the key expires: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	//
+	// On a compacted topic, the key then has no value, and the leader writes a tombstone. On any other topic, the key's whole history is erased, which requires the Delete permission or the topic config `chronik.key.ttl.writers`.
 	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
+
+	// Close End the key's stream with this record, or with the last record of this batch. Followers of the key end, and further appends get 409 `stream_closed` until the key is erased or expires. The records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all.
+	Close *Close `form:"close,omitempty" json:"close,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -12412,6 +12510,18 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.Close != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "close", *params.Close, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if params.InferTypes != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "infer_types", *params.InferTypes, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
@@ -14613,6 +14723,18 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 
 		}
 
+		if params.Close != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "close", *params.Close, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -15887,6 +16009,18 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 		if params.Ttl != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ttl", *params.Ttl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Close != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "close", *params.Close, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -21632,14 +21766,16 @@ func (r AlterQuotaResponse) ContentType() string {
 
 // ReadTopicsResponse200Headers the declared response headers of an HTTP 200 response for ReadTopics
 type ReadTopicsResponse200Headers struct {
-	CacheControl     *string
-	LogAsOf          *int64
-	LogCursor        *string
-	LogMissed        *string
-	LogMissedOmitted *int
-	LogSchemaError   *string
-	LogSearchFailed  *int
-	LogWarning       *string
+	CacheControl      *string
+	LogAsOf           *int64
+	LogClosed         *bool
+	LogCursor         *string
+	LogMayBeTruncated *bool
+	LogMissed         *string
+	LogMissedOmitted  *int
+	LogSchemaError    *string
+	LogSearchFailed   *int
+	LogWarning        *string
 }
 
 // ReadTopicsResponse429Headers the declared response headers of an HTTP 429 response for ReadTopics
@@ -25171,18 +25307,20 @@ func (r TrimPartitionResponse) ContentType() string {
 
 // ReadPartitionResponse200Headers the declared response headers of an HTTP 200 response for ReadPartition
 type ReadPartitionResponse200Headers struct {
-	CacheControl     *string
-	ETag             *string
-	LogAsOf          *int64
-	LogHighWatermark *int
-	LogLeader        *string
-	LogMissed        *string
-	LogMissedOmitted *int
-	LogNextOffset    *int
-	LogSchemaError   *string
-	LogSearchFailed  *int
-	LogStartOffset   *int
-	LogWarning       *string
+	CacheControl      *string
+	ETag              *string
+	LogAsOf           *int64
+	LogClosed         *bool
+	LogHighWatermark  *int
+	LogLeader         *string
+	LogMayBeTruncated *bool
+	LogMissed         *string
+	LogMissedOmitted  *int
+	LogNextOffset     *int
+	LogSchemaError    *string
+	LogSearchFailed   *int
+	LogStartOffset    *int
+	LogWarning        *string
 }
 
 // ReadPartitionResponse304Headers the declared response headers of an HTTP 304 response for ReadPartition
@@ -26489,14 +26627,16 @@ func (r BeginPartitionRestoreResponse) ContentType() string {
 
 // ReadTopicResponse200Headers the declared response headers of an HTTP 200 response for ReadTopic
 type ReadTopicResponse200Headers struct {
-	CacheControl     *string
-	LogAsOf          *int64
-	LogCursor        *string
-	LogMissed        *string
-	LogMissedOmitted *int
-	LogSchemaError   *string
-	LogSearchFailed  *int
-	LogWarning       *string
+	CacheControl      *string
+	LogAsOf           *int64
+	LogClosed         *bool
+	LogCursor         *string
+	LogMayBeTruncated *bool
+	LogMissed         *string
+	LogMissedOmitted  *int
+	LogSchemaError    *string
+	LogSearchFailed   *int
+	LogWarning        *string
 }
 
 // ReadTopicResponse429Headers the declared response headers of an HTTP 429 response for ReadTopic
@@ -33725,12 +33865,26 @@ func ParseReadTopicsResponse(rsp *http.Response) (*ReadTopicsResponse, error) {
 			}
 			headers.LogAsOf = &value
 		}
+		if values := rsp.Header.Values("Log-Closed"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Closed", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogClosed = &value
+		}
 		if values := rsp.Header.Values("Log-Cursor"); len(values) > 0 {
 			var value string
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Cursor", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			}
 			headers.LogCursor = &value
+		}
+		if values := rsp.Header.Values("Log-May-Be-Truncated"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-May-Be-Truncated", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMayBeTruncated = &value
 		}
 		if values := rsp.Header.Values("Log-Missed"); len(values) > 0 {
 			var value string
@@ -37641,6 +37795,13 @@ func ParseReadPartitionResponse(rsp *http.Response) (*ReadPartitionResponse, err
 			}
 			headers.LogAsOf = &value
 		}
+		if values := rsp.Header.Values("Log-Closed"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Closed", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogClosed = &value
+		}
 		if values := rsp.Header.Values("Log-High-Watermark"); len(values) > 0 {
 			var value int
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-High-Watermark", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
@@ -37654,6 +37815,13 @@ func ParseReadPartitionResponse(rsp *http.Response) (*ReadPartitionResponse, err
 				return nil, err
 			}
 			headers.LogLeader = &value
+		}
+		if values := rsp.Header.Values("Log-May-Be-Truncated"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-May-Be-Truncated", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMayBeTruncated = &value
 		}
 		if values := rsp.Header.Values("Log-Missed"); len(values) > 0 {
 			var value string
@@ -39282,12 +39450,26 @@ func ParseReadTopicResponse(rsp *http.Response) (*ReadTopicResponse, error) {
 			}
 			headers.LogAsOf = &value
 		}
+		if values := rsp.Header.Values("Log-Closed"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Closed", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogClosed = &value
+		}
 		if values := rsp.Header.Values("Log-Cursor"); len(values) > 0 {
 			var value string
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Cursor", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			}
 			headers.LogCursor = &value
+		}
+		if values := rsp.Header.Values("Log-May-Be-Truncated"); len(values) > 0 {
+			var value bool
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-May-Be-Truncated", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogMayBeTruncated = &value
 		}
 		if values := rsp.Header.Values("Log-Missed"); len(values) > 0 {
 			var value string

@@ -119,6 +119,7 @@ const (
 	SourceUnavailable           ErrorCode = "source_unavailable"
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
+	StreamClosed                ErrorCode = "stream_closed"
 	Throttled                   ErrorCode = "throttled"
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
@@ -352,6 +353,8 @@ func (e ErrorCode) Valid() bool {
 	case StaleProducerEpoch:
 		return true
 	case StoreFailed:
+		return true
+	case StreamClosed:
 		return true
 	case Throttled:
 		return true

@@ -47,6 +47,7 @@ func detail(err error) (a, b int64) {
 		throttled *partition.ThrottledError
 		conflict  *partition.OffsetConflictError
 		key       *partition.KeyPreconditionError
+		closed    *partition.StreamClosedError
 		gap       *partition.SequenceGapError
 	)
 	switch {
@@ -63,6 +64,8 @@ func detail(err error) (a, b int64) {
 		return conflict.Expected, conflict.Current
 	case errors.As(err, &key):
 		return key.Current, 0
+	case errors.As(err, &closed):
+		return closed.Offset, 0
 	case errors.As(err, &gap):
 		return int64(gap.Expected), int64(gap.Got)
 	}
@@ -84,6 +87,8 @@ func detailed(sentinel error, a, b int64) error {
 		return &partition.OffsetConflictError{Expected: a, Current: b}
 	case partition.ErrKeyPrecondition:
 		return &partition.KeyPreconditionError{Current: a}
+	case partition.ErrStreamClosed:
+		return &partition.StreamClosedError{Offset: a}
 	case partition.ErrSequenceGap:
 		return &partition.SequenceGapError{Expected: int32(a), Got: int32(b)}
 	}

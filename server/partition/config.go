@@ -23,6 +23,10 @@ type Config struct {
 	Compact bool
 	// WasCompacted is set if an earlier cleanup.policy may have removed records.
 	WasCompacted bool
+	// Erases is set if the log may have erasure markers. Ends is set if a key's stream may be closed or expire.
+	Erases, Ends bool
+	// KeyTTL is chronik.key.ttl.ms, or 0 if idle keys stay.
+	KeyTTL time.Duration
 	// Mirrored is set while only a mirror may append.
 	Mirrored bool
 	// ReadOnly rejects the appends of clients with ErrReadOnly.
@@ -32,7 +36,7 @@ type Config struct {
 }
 
 // EverCompacted reports whether the log may lack batches above its start, so that a replay of it is incomplete.
-func (c Config) EverCompacted() bool { return c.Compact || c.WasCompacted }
+func (c Config) EverCompacted() bool { return c.Compact || c.WasCompacted || c.Erases }
 
 // DefaultConfig returns the configuration of a topic without overrides.
 func DefaultConfig() Config {

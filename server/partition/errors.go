@@ -58,6 +58,8 @@ var (
 	ErrOffsetConflict = errors.New("offset conflict")
 	// ErrFenced: the request's fence token differs from the partition's.
 	ErrFenced = errors.New("fenced")
+	// ErrStreamClosed means that a key's last record has closed its stream; see StreamClosedError.
+	ErrStreamClosed = errors.New("the key's stream is closed")
 	// ErrKeyPrecondition: the key's last offset is not the expected one; see KeyPreconditionError.
 	ErrKeyPrecondition = errors.New("key precondition failed")
 	// ErrSequenceGap: the producer's sequence is not the next one (OUT_OF_ORDER_SEQUENCE_NUMBER); see SequenceGapError.
@@ -169,6 +171,16 @@ func (e *KeyPreconditionError) Error() string {
 
 // Is matches ErrKeyPrecondition.
 func (e *KeyPreconditionError) Is(target error) bool { return target == ErrKeyPrecondition }
+
+// StreamClosedError is ErrStreamClosed with the offset of the record that has closed the stream.
+type StreamClosedError struct{ Offset int64 }
+
+func (e *StreamClosedError) Error() string {
+	return fmt.Sprintf("the record at offset %d has closed the key's stream; write to another key, or erase this key first", e.Offset)
+}
+
+// Is matches ErrStreamClosed.
+func (e *StreamClosedError) Is(target error) bool { return target == ErrStreamClosed }
 
 // SequenceGapError is ErrSequenceGap with the expected and the received sequence number.
 type SequenceGapError struct {

@@ -74,6 +74,7 @@ func Failed(span trace.Span, err error) {
 func isRejection(err error) bool {
 	return slices.ContainsFunc([]error{
 		partition.ErrOffsetConflict, partition.ErrKeyPrecondition, partition.ErrFenced, partition.ErrSequenceGap,
+		partition.ErrStreamClosed,
 		partition.ErrDuplicateSequence, partition.ErrStaleEpoch, partition.ErrIdempotencyMismatch, partition.ErrInTransaction,
 		partition.ErrKeyInTransaction, partition.ErrInvalidAppend, partition.ErrNotCompacted, partition.ErrOffsetTrimmed,
 		partition.ErrOffsetBeyondEnd, partition.ErrReadOnly, partition.ErrMirrored, record.ErrInvalid,

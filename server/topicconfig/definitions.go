@@ -43,6 +43,12 @@ const Mirror = "chronik.mirror"
 // KeyIndex is the name of the config that says when a topic has a key index.
 const KeyIndex = "chronik.key.index"
 
+const (
+	eraseLag      = "chronik.erase.max.lag.ms"
+	keyTTL        = "chronik.key.ttl.ms"
+	keyTTLWriters = "chronik.key.ttl.writers"
+)
+
 // definition is a row of the table. The zero min and max of an int mean "any
 // value that fits".
 type definition struct {
@@ -66,9 +72,22 @@ type definition struct {
 // definitions is the table of topic configs, sorted by name. It is never modified.
 var definitions = []definition{
 	{
+		name: eraseLag, value: "86400000", min: 1000, max: math.MaxInt64, since: 9,
+		doc: "The time within which the records of an erased or expired key leave the disks and the object store.",
+	},
+	{
 		name: KeyIndex, kind: KindEnum, value: "auto", words: []string{"auto", "true", "false"}, since: 8,
 		doc: "When the topic gets a key index: auto on the first read, lookup or condition of a key, and true at once. " +
 			"With false, reads by key scan the log, unless lookups, conditions or expiry times need the index.",
+	},
+	{
+		name: keyTTL, value: "-1", min: -1, max: math.MaxInt64, notZero: true, since: 9,
+		doc: "Without compaction, how long after its last record a key's whole history is erased, unless that record has a ttl; " +
+			"-1 means never.",
+	},
+	{
+		name: keyTTLWriters, kind: KindBool, value: "false", since: 9,
+		doc: "Whether every writer may set a ttl that erases a key's history, without the Delete permission.",
 	},
 	{
 		name: Mirror, kind: KindSubject, since: 7, // an older node would accept writes
@@ -298,6 +317,11 @@ type Values struct {
 	Mirror string
 	// KeyIndex is chronik.key.index.
 	KeyIndex string
+	// KeyTTL is chronik.key.ttl.ms, or 0 if idle keys stay. KeyTTLWriters is chronik.key.ttl.writers.
+	KeyTTL        time.Duration
+	KeyTTLWriters bool
+	// EraseLag is chronik.erase.max.lag.ms.
+	EraseLag time.Duration
 }
 
 // Parse returns the effective values of a topic with the given stored configs
@@ -327,6 +351,9 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		Tiering:           p.tiering(),
 		Mirror:            p.text(Mirror),
 		KeyIndex:          p.text(KeyIndex),
+		KeyTTL:            max(p.millis(keyTTL), 0),
+		KeyTTLWriters:     p.text(keyTTLWriters) == "true",
+		EraseLag:          p.millis(eraseLag),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

@@ -93,6 +93,7 @@ const (
 	CodeInTransaction        = "in_transaction"
 	CodeUnknownTransaction   = "unknown_transaction"
 	CodeOffsetTrimmed        = "offset_trimmed"
+	CodeStreamClosed         = "stream_closed"
 	CodeRecordLost           = "record_lost"
 	CodeOffsetConflict       = "offset_conflict"
 	CodeFenced               = "fenced"
@@ -262,6 +263,7 @@ var Table = [...]Row{
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),
 	temporary(409, CodeInProgress, "The same request is already in progress", time.Second),
 	temporary(409, CodeInTransaction, "An open transaction blocks the request", time.Second),
+	permanent(409, CodeStreamClosed, "The key's stream is closed"),
 	permanent(409, CodeRecordLost, "The key's newest record was lost"),
 	permanent(410, CodeOffsetTrimmed, "The offset was trimmed"),
 	permanent(412, CodeOffsetConflict, "The partition's next offset does not match the expected offset"),

@@ -187,6 +187,7 @@ var sentinels = [...]mapping{
 	{partition.ErrOffsetConflict, CodeOffsetConflict},
 	{partition.ErrFenced, CodeFenced},
 	{partition.ErrKeyPrecondition, CodeKeyPrecondition},
+	{partition.ErrStreamClosed, CodeStreamClosed},
 	{partition.ErrSequenceGap, CodeSequenceGap},
 	{partition.ErrDuplicateSequence, CodeDuplicateSequence},
 	{partition.ErrStaleEpoch, CodeStaleProducerEpoch},
@@ -288,6 +289,7 @@ func fillMembers(e *Error, err error) {
 		throttled *server.ThrottledError
 		conflict  *partition.OffsetConflictError
 		key       *partition.KeyPreconditionError
+		closed    *partition.StreamClosedError
 		gap       *partition.SequenceGapError
 		follower  *partition.NotLeaderError
 	)
@@ -310,6 +312,8 @@ func fillMembers(e *Error, err error) {
 		e.Members.CurrentOffset = &conflict.Current
 	case errors.As(err, &key) && key.Current != partition.NoOffset:
 		e.Members.CurrentOffset = &key.Current
+	case errors.As(err, &closed):
+		e.Members.CurrentOffset = &closed.Offset
 	case errors.As(err, &gap):
 		e.Members.ExpectedSeq = new(int64(gap.Expected))
 	case errors.As(err, &follower) && follower.Leader == 0:

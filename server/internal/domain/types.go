@@ -192,6 +192,11 @@ type TopicLimits struct {
 	WasCompacted bool
 	// Addressed is set if the values of a compacted topic may have been requested by key, or may expire.
 	Addressed bool
+	// Erases is set if the log may have erasure markers. Ends is set if a key's stream may be closed or expire.
+	Erases, Ends bool
+	// WritersExpire is chronik.key.ttl.writers, and EraseLag is chronik.erase.max.lag.ms.
+	WritersExpire bool
+	EraseLag      time.Duration
 	// Losses are the damaged ranges that were set aside.
 	Losses Losses
 	// Deletes is set if retention may delete old records, whether or not the topic is compacted.
@@ -216,8 +221,8 @@ type TopicLimits struct {
 	Takeovers Takeovers
 }
 
-// EverCompacted reports whether compaction may have removed records, so that replicas can differ.
-func (l TopicLimits) EverCompacted() bool { return l.Compacted || l.WasCompacted }
+// EverCompacted reports whether compaction or a purge may have removed records, so that replicas can differ.
+func (l TopicLimits) EverCompacted() bool { return l.Compacted || l.WasCompacted || l.Erases }
 
 // MaxOffset limits the offsets that clients send. JSON numbers are exact up to this value.
 const MaxOffset = int64(1)<<53 - 1

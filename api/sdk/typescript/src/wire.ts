@@ -31,7 +31,7 @@ export interface components {
              * @description The number of records written without a key because they lack the `key_field`. Absent if it is 0.
              */
             missing_keys?: number;
-            /** @description Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks. */
+            /** @description Present if the body had no record, or was written as one record but looks like a file name or a file without its line breaks. Also present if a conditional append begins a history that retention or compaction will cut. */
             warnings?: string[];
         };
         /** @description The position of a stored record or record batch, or the error that it failed with. */
@@ -59,6 +59,8 @@ export interface components {
              */
             index?: number;
         };
+        /** @description Present in a read by key that has reached the end of a closed stream. */
+        Closed: boolean;
         ConfigEntry: {
             name: string;
             value: string;
@@ -73,7 +75,7 @@ export interface components {
          * @description A stable, machine-readable error code. `components.x-problems` lists the status, retryability, outcome and remedy of each code.
          * @enum {string}
          */
-        ErrorCode: "bad_request" | "invalid_json" | "unknown_field" | "invalid_field" | "unknown_parameter" | "invalid_parameter" | "invalid_encoding" | "invalid_topic" | "invalid_config" | "invalid_partitions" | "invalid_replication_factor" | "invalid_page_token" | "invalid_cursor" | "invalid_producer" | "invalid_group" | "invalid_ack" | "unknown_queue" | "invalid_queue" | "invalid_receipt" | "name_in_use" | "too_many_queues" | "job_state" | "push_not_configured" | "unknown_schedule" | "schedule_exists" | "too_many_schedules" | "already_applied" | "outcome_lost" | "not_upgraded" | "lock_expired" | "queue_exists" | "invalid_mirror" | "unknown_mirror" | "mirrored_topic" | "mirror_active" | "promotion_blocked" | "mirror_exists" | "source_unavailable" | "read_only" | "invalid_schema" | "schema_not_found" | "corrupt_batch" | "invalid_batch" | "invalid_compression" | "truncated_body" | "partition_required" | "transactional_batch" | "unauthenticated" | "invalid_credentials" | "invalid_signature" | "credentials_expired" | "forbidden" | "weak_password" | "unknown_user" | "user_exists" | "tls_required" | "quota_exceeded" | "security_not_ready" | "too_many_logins" | "identity_provider_unavailable" | "cross_origin" | "host_not_allowed" | "reserved_topic" | "stale_producer_epoch" | "not_found" | "unknown_topic" | "unknown_partition" | "unknown_key" | "unknown_record" | "record_aborted" | "unknown_group" | "unknown_member" | "unknown_node" | "method_not_allowed" | "not_acceptable" | "request_timeout" | "topic_exists" | "not_compacted" | "sequence_gap" | "duplicate_sequence" | "conflict" | "fenced_generation" | "fenced_instance" | "group_not_empty" | "inconsistent_protocol" | "group_full" | "acknowledged" | "in_progress" | "in_transaction" | "unknown_restore_point" | "unknown_transaction" | "node_state" | "cluster_not_empty" | "not_restoring" | "unusable_restore_point" | "object_store_not_configured" | "object_store_taken" | "record_lost" | "offset_trimmed" | "offset_conflict" | "fenced" | "key_precondition" | "topic_id_mismatch" | "body_too_large" | "record_too_large" | "decompressed_too_large" | "unsupported_media_type" | "unsupported_content_encoding" | "offset_beyond_end" | "idempotency_mismatch" | "throttled" | "too_many_bytes_in_flight" | "internal" | "corrupt_log" | "not_leader" | "no_leader" | "no_controller" | "not_enough_brokers" | "not_enough_replicas" | "offset_not_available" | "coordinator_unavailable" | "coordinator_loading" | "group_rebalancing" | "object_store_unavailable" | "shutting_down" | "not_ready" | "canceled" | "store_failed" | "outcome_unknown" | "disk_full";
+        ErrorCode: "bad_request" | "invalid_json" | "unknown_field" | "invalid_field" | "unknown_parameter" | "invalid_parameter" | "invalid_encoding" | "invalid_topic" | "invalid_config" | "invalid_partitions" | "invalid_replication_factor" | "invalid_page_token" | "invalid_cursor" | "invalid_producer" | "invalid_group" | "invalid_ack" | "unknown_queue" | "invalid_queue" | "invalid_receipt" | "name_in_use" | "too_many_queues" | "job_state" | "push_not_configured" | "unknown_schedule" | "schedule_exists" | "too_many_schedules" | "already_applied" | "outcome_lost" | "not_upgraded" | "lock_expired" | "queue_exists" | "invalid_mirror" | "unknown_mirror" | "mirrored_topic" | "mirror_active" | "promotion_blocked" | "mirror_exists" | "source_unavailable" | "read_only" | "invalid_schema" | "schema_not_found" | "corrupt_batch" | "invalid_batch" | "invalid_compression" | "truncated_body" | "partition_required" | "transactional_batch" | "unauthenticated" | "invalid_credentials" | "invalid_signature" | "credentials_expired" | "forbidden" | "weak_password" | "unknown_user" | "user_exists" | "tls_required" | "quota_exceeded" | "security_not_ready" | "too_many_logins" | "identity_provider_unavailable" | "cross_origin" | "host_not_allowed" | "reserved_topic" | "stale_producer_epoch" | "not_found" | "unknown_topic" | "unknown_partition" | "unknown_key" | "unknown_record" | "record_aborted" | "unknown_group" | "unknown_member" | "unknown_node" | "method_not_allowed" | "not_acceptable" | "request_timeout" | "topic_exists" | "not_compacted" | "sequence_gap" | "duplicate_sequence" | "conflict" | "fenced_generation" | "fenced_instance" | "group_not_empty" | "inconsistent_protocol" | "group_full" | "acknowledged" | "in_progress" | "in_transaction" | "unknown_restore_point" | "unknown_transaction" | "node_state" | "cluster_not_empty" | "not_restoring" | "unusable_restore_point" | "object_store_not_configured" | "object_store_taken" | "stream_closed" | "record_lost" | "offset_trimmed" | "offset_conflict" | "fenced" | "key_precondition" | "topic_id_mismatch" | "body_too_large" | "record_too_large" | "decompressed_too_large" | "unsupported_media_type" | "unsupported_content_encoding" | "offset_beyond_end" | "idempotency_mismatch" | "throttled" | "too_many_bytes_in_flight" | "internal" | "corrupt_log" | "not_leader" | "no_leader" | "no_controller" | "not_enough_brokers" | "not_enough_replicas" | "offset_not_available" | "coordinator_unavailable" | "coordinator_loading" | "group_rebalancing" | "object_store_unavailable" | "shutting_down" | "not_ready" | "canceled" | "store_failed" | "outcome_unknown" | "disk_full";
         Group: {
             group: string;
             type: components["schemas"]["GroupType"];
@@ -321,6 +323,8 @@ export interface components {
             value: string | null;
             encoding?: components["schemas"]["Encoding"];
         };
+        /** @description Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records. */
+        MayBeTruncated: boolean;
         /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty. */
         Missed: {
             /** @description The topic name. Present in polls and in reads of several topics. */
@@ -529,6 +533,8 @@ export interface components {
             timestamp: Int64;
             /** @description Whether an earlier request already wrote this record. */
             duplicate: boolean;
+            /** @description Present if a conditional append begins a history that retention or compaction will cut. */
+            warnings?: string[];
         };
         /** @description A queue's settings, which `QueueSettings` describes, and its counts. Topics that the user may not describe are omitted, also from the counts. With `strict=true`, the request fails instead. */
         Queue: {
@@ -1289,6 +1295,8 @@ export interface components {
             more?: boolean;
             search?: components["schemas"]["Search"];
             missed?: components["schemas"]["Missed"];
+            closed?: components["schemas"]["Closed"];
+            may_be_truncated?: components["schemas"]["MayBeTruncated"];
             /** @description Present if compaction can make the next page skip records, because the topic has too many partitions for a cursor to hold their offsets, or if the search has a `type_mismatch`. */
             warnings?: string[];
             partitions: components["schemas"]["PartitionPosition"][];

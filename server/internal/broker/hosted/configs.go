@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/partition"
@@ -34,8 +35,12 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	}
 	history := h.topicMeta.Takeovers(t.ID)
 	history.Restored = h.restoredAt(t)
+	uses := h.topicMeta.KeyUses(t.ID)
+	if values.Compact || t.Internal {
+		values.KeyTTL = 0
+	}
 	return &TopicEntry{
-		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: history.Restored,
+		KeyUses: uses, Times: new(timeCaches), restoredAt: history.Restored,
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), AutomaticReplication: !t.RFExplicit,
@@ -49,6 +54,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
 			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID), Losses: h.topicMeta.Losses(t.ID),
 			ReadOnly: readOnly, Standby: standby != "", Takeovers: history,
+			Erases: uses&topicmeta.KeysErased != 0, Ends: uses&topicmeta.KeysEnd != 0, WritersExpire: values.KeyTTLWriters, EraseLag: values.EraseLag,
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}
@@ -108,6 +114,7 @@ func (h *Replicas) partitionConfig(e *TopicEntry, s *meta.Partition) partition.C
 		MaxMessageBytes: v.MaxMessageBytes, LogAppendTime: v.LogAppendTime, Compression: codec,
 		MinISR: h.MinISR(e, s), Compact: v.Compact, WasCompacted: e.Limits.WasCompacted,
 		Mirrored: v.Mirror != "", ReadOnly: e.Limits.ReadOnly != nil, Layout: e.Layout(),
+		Erases: e.Limits.Erases, Ends: e.Limits.Ends, KeyTTL: v.KeyTTL,
 	}
 }
 

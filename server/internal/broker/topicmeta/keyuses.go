@@ -26,6 +26,10 @@ const (
 	KeysExpire
 	// keysTracked means that no use is missing, as it may be after an upgrade, a restore or a promotion.
 	keysTracked
+	// KeysErased is an erasure marker.
+	KeysErased
+	// KeysEnd is a record that closes its key's stream, or makes it expire.
+	KeysEnd
 )
 
 func keyUseEntry(id domain.TopicID, use KeyUses) string { return fmt.Sprintf("%x/%d", id[:], use) }
@@ -42,7 +46,7 @@ func KeyUseTopic(key string) (id domain.TopicID, ok bool) {
 func (m *Store) KeyUses(id domain.TopicID) KeyUses { return m.storedKeyUses(id) &^ keysTracked }
 
 func (m *Store) storedKeyUses(id domain.TopicID) (uses KeyUses) {
-	for use := KeysRead; use <= keysTracked; use <<= 1 {
+	for use := KeysRead; use <= KeysEnd; use <<= 1 {
 		if _, found := m.meta.Entry(spaces.KeyUses, keyUseEntry(id, use)); found {
 			uses |= use
 		}

@@ -159,6 +159,9 @@ const (
 	SuccessStatus Feature = 9
 	// OverlappingCycles are version 2 journal files, which an older node cannot open.
 	OverlappingCycles Feature = 9
+	// Erasures are erasure markers, batches with record.MarkStream, version 6 checkpoints, and the forwarded requests
+	// about streams. An older node would return erased records, and append to closed streams.
+	Erasures Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.
