@@ -9215,6 +9215,12 @@ components:
             `healthy`, `slow_disk`, `slow_network`, or `probation` after the node was slow or failed repeatedly. A node
             that is not healthy leads only the partitions that no healthier replica can lead. Independent of `alive`.
         health_reason: {type: string, description: Why the node is not healthy. Absent if it is.}
+        clock_offset_ms:
+          type: integer
+          format: int64
+          description: >-
+            How far the node's clock is ahead of the median of the nodes' clocks, or behind it if negative. Absent if the
+            responding node cannot read that clock, and in responses to changes.
         verified_since:
           type: string
           format: date-time

@@ -64,6 +64,10 @@ type Deps struct {
 	Takeovers func() server.Takeovers
 	// LatestRewind returns the time of the latest takeover, rewind or restore of any topic, or 0. Optional.
 	LatestRewind func() int64
+	// ClusterTime is the clock by which keys expire. The default is Now.
+	ClusterTime func() time.Time
+	// ClockOffsets returns how far the clock of each reachable node is ahead of the median. Optional.
+	ClockOffsets func() map[int32]time.Duration
 	// AwaitMetadata waits until this node knows all metadata that was committed before the call. Optional.
 	AwaitMetadata func(context.Context) error
 	// CheckSuccessStatus returns what to do if a node could not serve a signed URL with success_status. Nil: all can.
@@ -142,6 +146,8 @@ type Server struct {
 	replaced     func() bool // optional
 	takeovers    func() server.Takeovers
 	latestRewind func() int64
+	clusterTime  func() time.Time
+	clockOffsets func() map[int32]time.Duration
 	checkStatus  func(context.Context) error // may be nil
 	broker       Broker
 	writer       write.Writer
@@ -204,6 +210,12 @@ func newServer(d Deps) *Server {
 	if d.ReadOnly == nil {
 		d.ReadOnly = func() bool { return false }
 	}
+	if d.ClusterTime == nil {
+		d.ClusterTime = now
+	}
+	if d.ClockOffsets == nil {
+		d.ClockOffsets = func() map[int32]time.Duration { return nil }
+	}
 	if d.LatestRewind == nil {
 		d.LatestRewind = func() int64 { return 0 }
 	}
@@ -213,6 +225,7 @@ func newServer(d Deps) *Server {
 	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
 	return &Server{
 		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers, latestRewind: d.LatestRewind, checkStatus: d.CheckSuccessStatus,
+		clusterTime: d.ClusterTime, clockOffsets: d.ClockOffsets,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},

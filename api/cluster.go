@@ -38,6 +38,7 @@ func (s *Server) DescribeNode(
 		return nil, err
 	}
 	out := nodeJSON(ctx, n)
+	out.ClockOffsetMs = s.clockOffset(n.ID)
 	if n.Leaving > 0 {
 		if left, err := s.broker.Moving(ctx, req.Node); err == nil { // otherwise the field is omitted
 			out.BytesLeft = &left
@@ -139,6 +140,13 @@ func nodeJSON(ctx context.Context, n server.NodeInfo) gen.Node {
 	return out
 }
 
+func (s *Server) clockOffset(node server.NodeID) *int64 {
+	if offset, known := s.clockOffsets()[node]; known {
+		return new(offset.Milliseconds())
+	}
+	return nil
+}
+
 // DescribeCluster implements GET /v1/cluster.
 func (s *Server) DescribeCluster(
 	ctx context.Context, _ gen.DescribeClusterRequestObject,
@@ -148,6 +156,7 @@ func (s *Server) DescribeCluster(
 	nodes := make([]gen.Node, len(info.Nodes))
 	for i, n := range info.Nodes {
 		nodes[i] = nodeJSON(ctx, n)
+		nodes[i].ClockOffsetMs = s.clockOffset(n.ID)
 	}
 	out := gen.DescribeCluster200JSONResponse{
 		ClusterId: info.ClusterID, NodeId: info.NodeID, Controller: info.Controller,

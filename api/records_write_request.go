@@ -61,6 +61,7 @@ var writeRequests = sync.Pool{New: func() any {
 func (s *Server) newWriteRequest(w http.ResponseWriter, r *http.Request, known []string) *writeRequest {
 	p, _ := writeRequests.Get().(*writeRequest)
 	p.who, p.Now, p.known, p.timestamp, p.hashedTime = middleware.Identity(w), s.now, known, -1, -1
+	p.ClusterTime = s.clusterTime
 	p.User, p.Account = userOf(p.who), s.accountOf(r, p.who)
 	p.Partition, p.Acks, p.Cond = server.AnyPartition, partition.AcksAll, partition.NoConditions
 	return p
@@ -196,7 +197,7 @@ func (p *writeRequest) addDelay(ctx context.Context, s *Server, topic string) er
 func (p *writeRequest) single(topic string) write.Single {
 	timestamp := write.SingleTimestamp(&recordjson.Record{Timestamp: p.timestamp, Exact: p.exact})
 	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, AsOf: p.AsOf, History: &p.Limits.Takeovers, RecordAppend: partition.RecordAppend{
-		Key: p.key, Value: p.body, Headers: p.TTL.Stored(p.headers, p.key, p.body, p.Now), Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
+		Key: p.key, Value: p.body, Headers: p.TTL.Stored(p.headers, p.key, p.body, p.ClusterTime), Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
 		Producer: p.Producer, IdempotencyKey: p.IdempotencyKey, BodyHash: p.hash, Owner: p.Owner,
 	}}
 }

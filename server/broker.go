@@ -86,6 +86,9 @@ func New(o Options) *Broker {
 	if o.Tuning.OrphanInterval <= 0 {
 		o.Tuning.OrphanInterval = orphanInterval
 	}
+	if o.ClusterTime == nil {
+		o.ClusterTime = o.Now
+	}
 	m := o.Metrics
 	b := &Broker{
 		o: o, appends: telemetry.NewAppends(o.Tracer, m.Traced), ctx: ctx, cancel: cancel,

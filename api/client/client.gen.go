@@ -2829,6 +2829,9 @@ type Node struct {
 	// BytesLeft Approximate number of bytes left to replicate before those replicas are removed. Present only when you get a single node, and absent if a leader did not respond in time.
 	BytesLeft *int64 `json:"bytes_left,omitempty"`
 
+	// ClockOffsetMs How far the node's clock is ahead of the median of the nodes' clocks, or behind it if negative. Absent if the responding node cannot read that clock, and in responses to changes.
+	ClockOffsetMs *int64 `json:"clock_offset_ms,omitempty"`
+
 	// DownSince When the controller declared the node down, or when the node left. Absent while it is alive.
 	DownSince *time.Time `json:"down_since,omitempty"`
 

@@ -324,6 +324,15 @@ groups:
           summary: 'Group {{ $labels.group }} has no members, and loses committed offsets in {{ $value | humanizeDuration }}.'
           runbook: 'docs/OPERATIONS.md#chronikgroupoffsetsexpiresoon'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupoffsetsexpiresoon'
+      - alert: ChronikClockSkew
+        expr: >-
+          abs(chronik_clock_offset_seconds) > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value | humanizeDuration }}.'
+          runbook: 'docs/OPERATIONS.md#chronikclockskew'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikclockskew'
       - alert: ChronikKeyIndexBehind
         expr: >-
           chronik_key_index_backlog_records > 1e6

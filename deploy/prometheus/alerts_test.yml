@@ -525,6 +525,16 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m15s, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: the edge of ChronikClockSkew
+    interval: 1m
+    input_series:
+      - {series: 'chronik_clock_offset_seconds{job="at",instance="a"}', values: '2x10'}
+      - {series: 'chronik_clock_offset_seconds{job="over",instance="a"}', values: '0 2.1x9'}
+      - {series: 'chronik_clock_offset_seconds{job="over",instance="b"}', values: '0 -2.1x9'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikClockSkew",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikClockSkew",alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{job="over"}', value: 2}]}
+
   - name: the edge of ChronikKeyIndexBehind
     interval: 1m
     input_series:

@@ -24,6 +24,9 @@ type ClusterCmd struct {
 	Restore  ClusterRestoreCmd  `cmd:"" help:"Restore a backup into an empty cluster."`
 }
 
+// maxClockOffsetMs is the threshold of the alert ChronikClockSkew.
+const maxClockOffsetMs = 2000
+
 // ClusterStatusCmd shows the cluster's state.
 type ClusterStatusCmd struct {
 	Remote `embed:""`
@@ -91,6 +94,9 @@ func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.
 	for _, n := range s.Nodes {
 		if n.HealthReason != "" {
 			fmt.Fprintf(streams.Out, "\nnode %d is unhealthy (%s): %s\n", n.ID, n.Health, n.HealthReason)
+		}
+		if ms := n.ClockOffsetMs; ms != nil && max(*ms, -*ms) > maxClockOffsetMs {
+			fmt.Fprintf(streams.Out, "\nthe clock of node %d differs by %+.1fs from the median of the nodes; synchronize it\n", n.ID, float64(*ms)/1000)
 		}
 	}
 	if err := writeIntegrity(streams.Out, s); err != nil || len(s.Racks) == 0 {

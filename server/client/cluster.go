@@ -93,6 +93,8 @@ type Node struct {
 	HealthReason string `json:"health_reason,omitempty"` // empty if the node is healthy
 	// VerifiedSince is the time since which the node has written or verified all of its segments, or nil if it is unknown.
 	VerifiedSince *time.Time `json:"verified_since,omitempty"`
+	// ClockOffsetMs is how far the node's clock is ahead of the median of the nodes' clocks, or nil if that is unknown.
+	ClockOffsetMs *int64 `json:"clock_offset_ms,omitempty"`
 }
 
 // Cluster asks the node what it knows of the cluster.

@@ -43,7 +43,7 @@ type Endpoint interface {
 	Handle(class wire.Class, h wire.Handler)
 }
 
-// Options of a Cluster; all are required but for Controller, Full, Written, Staging and Transfer.
+// Options of a Cluster; all are required but for Clock, Controller, Full, Written, Staging and Transfer.
 type Options struct {
 	Node     int32
 	Endpoint Endpoint
@@ -56,6 +56,8 @@ type Options struct {
 	Full func() bool
 	// Controller returns the node to send heartbeats to. Nil: the leader in the metadata's status.
 	Controller func() meta.NodeID
+	// Clock returns the response to ReadClock. Nil: that call is rejected.
+	Clock func() []byte
 	// Written returns the total bytes of records that the node has synced. Nil: none.
 	Written func() int64
 	Logger  *slog.Logger
@@ -106,8 +108,9 @@ type Cluster struct {
 
 // callKey names a connection for calls.
 type callKey struct {
-	node  int32
-	class wire.Class
+	node   int32
+	class  wire.Class
+	member bool // it dials memberAddress
 }
 
 // New makes a cluster that serves and asks nothing yet.
@@ -153,7 +156,7 @@ func (c *Cluster) Serve(local Local, groups forward.Groups) {
 		c.ended("replication", conn, c.followers.Serve(ctx, conn, conn.Remote().Node, local))
 	})
 	c.o.Endpoint.Handle(wire.ClassHeartbeat, func(ctx context.Context, conn *wire.Conn) {
-		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata, conn.Remote().Node}))
+		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata, conn.Remote().Node, c.o.Clock}))
 		c.controller.Hungup(ctx, conn.Remote().Node)
 	})
 }
@@ -255,14 +258,18 @@ func (c *Cluster) address(node int32) (addr string, err error) {
 }
 
 // dial connects to a node for one class of traffic.
-func (c *Cluster) dial(ctx context.Context, node int32, class wire.Class) (peer.Conn, error) {
-	addr, err := c.address(node)
+func (c *Cluster) dial(ctx context.Context, key callKey) (peer.Conn, error) {
+	address := c.address
+	if key.member {
+		address = c.memberAddress
+	}
+	addr, err := address(key.node)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := c.o.Endpoint.Dial(ctx, addr, class, wire.Identity{Node: node})
+	conn, err := c.o.Endpoint.Dial(ctx, addr, key.class, wire.Identity{Node: key.node})
 	if err != nil {
 		return nil, err
 	}
@@ -271,13 +278,16 @@ func (c *Cluster) dial(ctx context.Context, node int32, class wire.Class) (peer.
 
 // caller is the connection for calls of a class to a node.
 func (c *Cluster) caller(node int32, class wire.Class) *peer.Caller {
+	return c.callerOf(callKey{node: node, class: class})
+}
+
+func (c *Cluster) callerOf(key callKey) *peer.Caller {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := callKey{node, class}
 	p := c.callers[key]
 	if p == nil {
-		p = peer.NewCaller(func(ctx context.Context) (peer.Conn, error) { return c.dial(ctx, node, class) })
-		if class == wire.ClassForward {
+		p = peer.NewCaller(func(ctx context.Context) (peer.Conn, error) { return c.dial(ctx, key) })
+		if key.class == wire.ClassForward {
 			p.InTurns(c.o.Staging)
 		}
 		c.callers[key] = p

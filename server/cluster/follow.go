@@ -40,7 +40,7 @@ func (c *Cluster) Follow(id plog.ID, leader int32, f replication.Followed) {
 }
 
 func (c *Cluster) dialReplication(ctx context.Context, leader int32) (peer.Conn, error) {
-	return c.dial(ctx, leader, wire.ClassReplication)
+	return c.dial(ctx, callKey{node: leader, class: wire.ClassReplication})
 }
 
 // Unfollow stops copying a partition.

@@ -212,12 +212,17 @@ type listener struct {
 	controller *controller.Controller
 	metadata   controller.Metadata
 	sender     meta.NodeID
+	clock      func() []byte
 }
 
 // Begin implements peer.Handler.
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
 	if m == methodEcho {
 		reply(l.response(), false)
+		return nil
+	}
+	if m == methodClock && l.clock != nil {
+		reply(l.clock(), false)
 		return nil
 	}
 	h, ok := decodeBeat(payload)

@@ -44,6 +44,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/internal/clustertime"
 	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/internal/schedule"
 	"github.com/chroniklog/chronik/server/queue"
@@ -182,6 +183,7 @@ type Node struct {
 	raft      *raft.Node
 	broker    *server.Broker
 	peers     *peers
+	clock     *clustertime.Clock
 	secured   *secured
 	accounts  atomic.Pointer[accounts]
 	auditor   *auditor // nil without a secret file
@@ -222,7 +224,7 @@ func Start(ctx context.Context, cfg config.Config, o Options) (*Node, error) {
 	registry := telemetry.NewRegistry(o.Version)
 	n := &Node{
 		cfg: cfg.Fit(config.Unlimited), o: o, log: telemetry.WithCounts(o.Logger, registry), started: time.Now(),
-		registry: registry,
+		registry: registry, clock: clustertime.New(cfg.NodeID, o.Now),
 	}
 	if err := n.start(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ShutdownTimeout)
@@ -303,7 +305,8 @@ func (n *Node) open(ctx context.Context) error {
 		Listeners: server.Listeners{
 			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.boundListeners(),
 		},
-		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: n.dedup, Keys: n.newKeyIndexes(),
+		Now: n.o.Now, ClusterTime: n.clock.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(),
+		Idempotency: n.dedup, Keys: n.newKeyIndexes(),
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),
@@ -352,7 +355,8 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.services = []service{n.objects.backup, n.mirrors, n.schedules}
-	n.peers.run(n.broker.Local(), n.peerServices())
+	running := n.peers.run(n.broker.Local(), n.peerServices())
+	n.keepClusterTime(ctx, running)
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

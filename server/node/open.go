@@ -161,7 +161,7 @@ func (n *Node) serve() {
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
 		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly, Takeovers: replicas.Takeovers,
-		LatestRewind: replicas.LatestRewind,
+		LatestRewind: replicas.LatestRewind, ClusterTime: n.clock.Now, ClockOffsets: n.clock.Differences,
 		AwaitMetadata: func(ctx context.Context) error {
 			return cmp.Or(metadata.AwaitCommitted(ctx), metadata.AwaitApplied(ctx))
 		},

@@ -119,7 +119,7 @@ func (n *Node) join() error {
 	}
 	c := cluster.New(cluster.Options{
 		Node: n.cfg.NodeID, Endpoint: n.peers.endpoint, Metadata: n.raft, Epoch: n.broker.Epoch, Rules: rules,
-		Written: n.metrics.SyncedBytes, Controller: n.raft.LatestController,
+		Written: n.metrics.SyncedBytes, Controller: n.raft.LatestController, Clock: n.clock.Response,
 		Healthy: n.peers.health.ok, Full: n.store.DiskFull, Transfer: n.raft.TransferController, Logger: n.log, Errors: forwardedErrors(),
 		Staging: &n.staging, Leads: n.metrics.ControllerTerms.Inc, Fenced: func(cause string) { n.metrics.Fenced.WithLabelValues(cause).Inc() },
 	})
@@ -161,13 +161,14 @@ func (m peerMethod) Send(ctx context.Context, node server.NodeID, request []byte
 	return m.cluster.Leader(node).Call(ctx, m.method, request)
 }
 
-// run beats, and serves peers, until leave.
-func (p *peers) run(local cluster.Local, groups forward.Groups) {
+// run beats, and serves peers, until leave ends the returned context.
+func (p *peers) run(local cluster.Local, groups forward.Groups) context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.cluster.Serve(local, groups)
 	p.wg.Go(func() { p.cluster.Run(ctx) })
 	p.wg.Go(func() { p.probeDisk(ctx) })
+	return ctx
 }
 
 // leave ends what run began; the metadata log goes on over the endpoint.

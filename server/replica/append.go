@@ -52,7 +52,7 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pend
 	v := r.st.CheckRecord(now.earliest, a, nil)
 	r.st.Recall(nil)
 	if v.NeedKey && lookup != nil {
-		v = r.checkKey(now, a, lookup)
+		v = r.checkKey(a, lookup)
 	}
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
@@ -407,6 +407,14 @@ func (r *Replica) moment(remembered bool) moment {
 		m.earliest, m.latest = r.store.Times()
 	}
 	return m
+}
+
+// clusterTime reads the clock by which keys expire, in Unix milliseconds.
+func (r *Replica) clusterTime() int64 {
+	if r.opts.ClusterTime == nil {
+		return r.opts.Now().UnixMilli()
+	}
+	return r.opts.ClusterTime().UnixMilli()
 }
 
 // elapsedMs reads the monotonic clock, in milliseconds since an arbitrary origin.

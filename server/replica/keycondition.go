@@ -80,11 +80,11 @@ func (r *Replica) endLookup() {
 }
 
 // checkKey decides the condition of an append, unless the lookup is too old for that. The caller holds mu.
-func (r *Replica) checkKey(now moment, a *partition.RecordAppend, l *keyLookup) partition.Verdict {
+func (r *Replica) checkKey(a *partition.RecordAppend, l *keyLookup) partition.Verdict {
 	if l.epoch != r.st.LeaderEpoch() || !r.opts.Mutation.NoRecentKeys && !r.updateLookup(a.Key, l) {
 		return partition.Verdict{NeedKey: true}
 	}
-	return r.st.CheckLastRecord(now.wall, &a.Cond, l.last)
+	return r.st.CheckLastRecord(r.clusterTime(), &a.Cond, l.last)
 }
 
 // updateLookup applies the records that were staged since a lookup began, and reports whether it could.

@@ -37,7 +37,7 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 		if errors.Is(err, errNeedKey) {
 			continue
 		}
-		states, now := make([]partition.KeyState, len(found)), r.opts.Now().UnixMilli()
+		states, now := make([]partition.KeyState, len(found)), r.clusterTime()
 		for i, last := range found {
 			states[i] = partition.KeyState{Offset: last.Offset, Live: last.Live && last.Expiry > now}
 		}

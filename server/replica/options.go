@@ -56,6 +56,8 @@ type Options struct {
 	Store Store // nil means no store-wide limits
 	Node  int32 // this node's id
 	Now   func() time.Time
+	// ClusterTime is the clock by which keys expire. The default is Now.
+	ClusterTime func() time.Time
 	// Monotonic is a clock that never jumps; its origin is arbitrary. The default is the time elapsed
 	// according to Now, which is monotonic for time.Now.
 	Monotonic func() time.Duration

@@ -47,7 +47,7 @@ var areas = []area{
 		"server/replica",
 	}},
 	{"Libraries", "clients, settings and I/O that need no broker", []string{
-		"server/client server/config server/loadgen server/oidc server/secret server/telemetry",
+		"server/client server/config server/internal/clustertime server/loadgen server/oidc server/secret server/telemetry",
 		"server/firstbyte server/http1 server/internal/egress server/internal/keyindex server/internal/objects server/peer",
 	}},
 	{"Rules", "state machines, definitions and parsers", []string{

@@ -108,6 +108,8 @@ type Request struct {
 	Delay     recordjson.Delay // of the records that have none
 	TTL       recordjson.TTL
 	Now       func() time.Time
+	// ClusterTime is the clock from which TTL counts.
+	ClusterTime func() time.Time
 
 	Encoding Encoding
 	Schemas  *Schemas // required if UsesSchemas
@@ -153,7 +155,7 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		}
 	}
 	if r.TTL != 0 && rec.Value != nil {
-		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, rec.Key, rec.Value, r.Now)
+		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, rec.Key, rec.Value, r.ClusterTime)
 	}
 	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}
 	if size, limit := a.Size(), r.Limits.MaxMessageBytes; limit > 0 && size > limit {

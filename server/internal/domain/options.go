@@ -30,6 +30,8 @@ type Options struct {
 	Logger  *slog.Logger
 	Metrics *telemetry.Metrics
 	Tracer  trace.Tracer // nil: no spans
+	// ClusterTime is the clock by which keys expire. The default is Now.
+	ClusterTime func() time.Time
 
 	// Audited reserves AuditTopic.
 	Audited bool

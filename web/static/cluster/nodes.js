@@ -9,6 +9,9 @@ import {DiskCells, diskHead, DiskNote, readLoad} from './disk.js';
 import {RackNotices, RackTable} from './racks.js';
 import {Runbook} from './runbook.js';
 
+// The threshold of the alert ChronikClockSkew.
+const MAX_CLOCK_OFFSET_MS = 2000;
+
 // Nodes shows every node, and the Raft state of the one that serves the page.
 export function Nodes() {
   const load = useLoad(readCluster, [], 2000);
@@ -80,6 +83,9 @@ function State({node, cluster}) {
     ${node.id === cluster.controller && html` <span class="badge">controller</span>`}
     ${node.health_reason && html` <span class="badge warn" title=${node.health_reason}>${
       node.health.replace('_', ' ')}</span>`}
+    ${Math.abs(node.clock_offset_ms) > MAX_CLOCK_OFFSET_MS && html` <span class="badge warn" data-clock
+      title="Compared with the median of the nodes' clocks. Synchronize this node's clock.">clock ${
+      Math.round(Math.abs(node.clock_offset_ms) / 1000)} s ${node.clock_offset_ms > 0 ? 'ahead' : 'behind'}</span>`}
     ${node.draining && html` <span class="badge warn">draining</span>`}
     ${node.reassigning > 0 && html` <span class="badge warn">${count(node.reassigning)} reassigning</span>`}
     ${node.voter === false && html` <span class="badge">learner</span>`}

@@ -64,7 +64,7 @@ func (h *Replicas) keyLoop() {
 			}
 			s := sweeps[r]
 			s.round = round
-			if !s.running.Load() && s.Due(h.o.Now().UnixMilli()) {
+			if !s.running.Load() && s.Due(h.o.ClusterTime().UnixMilli()) {
 				s.running.Store(true)
 				h.wg.Go(func() { h.runSweep(e, s, log, slots) })
 			}
@@ -105,7 +105,7 @@ func (h *Replicas) runSweep(e *TopicEntry, s *sweep, log *plog.Log, slots chan s
 	var err error
 	for more := true; more && h.ctx.Err() == nil; {
 		slots <- struct{}{}
-		more, err = s.Step(h.ctx, h.o.Now().UnixMilli(), log.Size())
+		more, err = s.Step(h.ctx, h.o.ClusterTime().UnixMilli(), log.Size())
 		<-slots
 	}
 	switch now := h.o.Now(); {

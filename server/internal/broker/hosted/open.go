@@ -60,7 +60,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	r, err := replica.OpenPlog(h.ctx, h.store, log, replica.Options{
 		Topic: e.Topic.Name, ID: id, Node: h.o.Node,
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
-		Arrivals: &h.arrivals, After: afterFunc,
+		Arrivals: &h.arrivals, After: afterFunc, ClusterTime: h.o.ClusterTime,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
 		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
