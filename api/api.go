@@ -161,6 +161,7 @@ type Server struct {
 	schedules    Schedules
 	pushPolicy   PushPolicy
 	webhooks     Webhooks
+	holders      []ErasureHolders
 	schemas      *schema.Registry
 	logger       *slog.Logger
 	now          func() time.Time
@@ -241,7 +242,7 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, anonymousKey, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
-		backup: d.ContinuousBackup, mirrors: d.Mirrors, schedules: d.Schedules, webhooks: d.Webhooks,
+		backup: d.ContinuousBackup, mirrors: d.Mirrors, schedules: d.Schedules, webhooks: d.Webhooks, holders: d.Holders,
 	}
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"hash/crc32"
 	"net/http"
 	"slices"
@@ -25,16 +26,16 @@ import (
 var (
 	batchParams = []string{
 		"partition", "acks", "expect_offset", "fence", "delay", "deliver_at",
-		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName, write.CloseParam,
 	}
 	// textParams are those of a text body, whose lines share a key and headers.
 	textParams = []string{
 		"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName, write.CloseParam,
 	}
 	valueParams = []string{
 		formatParam, keyFieldParam, "key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName, write.CloseParam,
 	}
 )
 
@@ -286,7 +287,7 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),
 		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
 		Events:      events,
-		Authorize:   func() error { return permission.Check(s.authz) },
+		Authorize:   func() error { return cmp.Or(permission.Check(s.authz), p.authorizeTTL(s)) },
 		Pause:       func(d time.Duration) error { return s.pause(r.Context(), permission, d, nil) },
 		Refresh:     func() { s.refreshSchemas(u.W, r, &p.Request) },
 		CreateTopic: func() error { return p.create(r, s) },

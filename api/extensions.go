@@ -38,6 +38,7 @@ type extensions struct {
 	resizes      topicResizer      // if nil, added partitions cannot be validated, and the replication route responds with 404
 	damage       damageHandler     // if nil, the cluster's description and its recovery leave damaged records out
 	copies       stateCopier       // if nil, a queue's state_from is rejected
+	eraser       keyEraser         // if nil, the routes of erasures respond with 404
 }
 
 type electionPlanner interface {
@@ -123,7 +124,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, b, q}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, b, q, b}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -148,5 +149,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.keys, _ = d.Broker.(keyPlacer)
 	e.resizes, _ = d.Broker.(topicResizer)
 	e.copies, _ = d.Queues.(stateCopier)
+	e.eraser, _ = d.Broker.(keyEraser)
 	return e
 }

@@ -72,10 +72,16 @@ func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams
 	if mismatch := pg.mismatch(); mismatch != "" {
 		warnings = recordjson.AppendText(append(warnings, ','), mismatch)
 	}
+	if skipped := skippedWarning(reader); skipped != "" {
+		warnings = recordjson.AppendText(append(warnings, ','), skipped)
+	}
+	if pg.closed() && !pg.out.Started {
+		w.Header()[logClosed] = []string{"true"}
+	}
 	if warnings != nil {
 		b = append(append(append(b, `,"warnings":[`...), warnings[1:]...), ']')
 	}
-	pg.out.Buf.B = append(pg.appendMissed(pg.appendSearch(b), reader.TakeGaps()), "}\n"...)
+	pg.out.Buf.B = append(pg.appendMissed(pg.appendStream(pg.appendSearch(b)), reader.TakeGaps()), "}\n"...)
 	pg.out.Finish()
 	return nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 
@@ -18,11 +19,16 @@ type renderer struct {
 	style  recordStyle
 	// hideSearch omits the statistics, which describe the records that a signed URL hides.
 	hideSearch bool
+	// atAnyPosition reports a closed stream although records of other keys remain.
+	atAnyPosition bool
 }
 
 func (p *readParams) renderer(reader *read.Reader) renderer {
 	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value}
-	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style, hideSearch: p.client.who.Signed()}
+	return renderer{
+		reader: reader, scope: p.Scope, search: p.Searches(), style: style, hideSearch: p.client.who.Signed(),
+		atAnyPosition: p.Live || p.Order == read.NewestFirst,
+	}
 }
 
 // appendNumber appends the text before a number, such as a field name, and the number.
@@ -84,6 +90,35 @@ func (rn *renderer) appendSearch(dst []byte) []byte {
 		dst = recordjson.AppendText(append(dst, `,"type_mismatch":`...), stats.Mismatch)
 	}
 	return append(dst, '}')
+}
+
+const logClosed, logMayBeTruncated = "Log-Closed", "Log-May-Be-Truncated"
+
+// closed reports whether the response has the end of a closed stream.
+func (rn *renderer) closed() bool {
+	return rn.reader.Closed() && (rn.atAnyPosition || rn.reader.Remaining() == 0)
+}
+
+// appendStream appends the fields about the history of a key.
+func (rn *renderer) appendStream(dst []byte) []byte {
+	if rn.closed() {
+		dst = append(dst, `,"closed":true`...)
+	}
+	if rn.reader.MayBeTruncated() {
+		dst = append(dst, `,"may_be_truncated":true`...)
+	}
+	return dst
+}
+
+// skippedWarning names the offline partitions that a read by key has not searched.
+func skippedWarning(reader *read.Reader) string {
+	const named = 10
+	skipped := reader.Skipped()
+	if len(skipped) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d offline partitions were not searched, such as %v; the topic does not map the key to them, "+
+		"but a writer may have chosen them", len(skipped), skipped[:min(len(skipped), named)])
 }
 
 // mismatch is the field type_mismatch of "search".

@@ -142,13 +142,19 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	defer reader.Close()
 	setReadHeaders(w.Header())
 	s.setAsOf(w.Header(), reader.AsOf())
+	if reader.MayBeTruncated() {
+		w.Header()[logMayBeTruncated] = []string{"true"}
+	}
+	if warning := skippedWarning(reader); warning != "" {
+		w.Header()[response.WarningHeader] = []string{warning}
+	}
 	// A decoded range changes with the registry and the caller's permissions.
 	if p.closedRange() && !p.Searches() && p.Decoder == nil && p.Order == read.RoundRobin && !reader.Rewound() {
 		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {
 			return err
 		}
 	}
-	if p.Reconnect && (reader.Full() || reader.Done()) {
+	if p.Reconnect && (reader.Full() || reader.Done() || reader.Closed()) {
 		w.WriteHeader(http.StatusNoContent) // stops EventSource from reconnecting
 		return nil
 	}

@@ -47,9 +47,10 @@ type stream struct {
 
 // Reasons for the end of a stream, besides those in package recordjson.
 const (
-	endTail  = "tail"  // all records were sent
-	endRange = "end"   // the end offset was reached
-	endLimit = "limit" // limit or max_bytes was reached
+	endTail   = "tail"   // all records were sent
+	endRange  = "end"    // the end offset was reached
+	endClosed = "closed" // the key's stream is closed
+	endLimit  = "limit"  // limit or max_bytes was reached
 )
 
 const (
@@ -129,7 +130,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	if !p.Live && err == nil && !p.Keys { // a listing must follow the keys that are overwritten meanwhile
 		err = reader.StopAtTail(r.Context())
 	}
-	if p.Live && n == 0 {
+	if p.Live && (n == 0 || reader.MayBeTruncated()) {
 		st.heartbeat() // gives the client a position to resume from
 	}
 	st.lastProgress, st.waitUntil = s.now(), s.now().Add(p.Wait)
@@ -202,6 +203,9 @@ func (st *stream) run(err error) {
 			}
 		case st.reader.Progressed():
 			st.reportProgress()
+		case st.p.Live && st.reader.Closed():
+			st.end(endClosed)
+			return
 		case st.p.Live:
 			err = st.idle()
 		default:
@@ -252,7 +256,7 @@ func (st *stream) reportProgress() {
 // awaitMatch waits for more records if a search has reached the tail without a match.
 func (st *stream) awaitMatch() (more bool, err error) {
 	left := st.waitUntil.Sub(st.s.now())
-	if !st.search || st.hasRecords || left <= 0 {
+	if !st.search || st.hasRecords || left <= 0 || st.reader.Closed() {
 		return false, nil
 	}
 	return st.reader.AwaitNewTail(st.r.Context(), left)

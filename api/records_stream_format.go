@@ -165,6 +165,9 @@ func (st *stream) endValues() {
 			st.setHeaderOrTrailer(logSearchFailed, itoa(failed))
 		}
 	}
+	if st.closed() {
+		st.setHeaderOrTrailer(logClosed, "true")
+	}
 	warnings := st.p.columns.Warnings()
 	if mismatch := st.mismatch(); mismatch != "" {
 		warnings = append(warnings, mismatch)
@@ -210,7 +213,7 @@ func (st *stream) control(name, reason string) {
 	if reason != "" {
 		b = append(append(append(b, `"reason":"`...), reason...), `",`...)
 	}
-	b = st.appendSearch(st.appendPositions(b, allPositions))
+	b = st.appendStream(st.appendSearch(st.appendPositions(b, allPositions)))
 	if st.scope == read.OnePartition && !st.Format.IsEventStream() { // an offset alone cannot reveal a rewind
 		b = append(st.reader.AppendCursor(append(b, `,"cursor":"`...)), '"')
 	}

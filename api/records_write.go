@@ -18,12 +18,12 @@ import (
 var (
 	recordParams = []string{
 		"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName, write.CloseParam,
 	}
 	// partitionRecordParams are those of a path that names the partition.
 	partitionRecordParams = []string{
 		"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName, write.CloseParam,
 	}
 )
 
@@ -192,7 +192,11 @@ func (p *writeRequest) respond(w http.ResponseWriter, topic string, number int32
 			status = http.StatusOK
 		}
 	}
-	p.out = append(write.AppendJSON(p.out, p.Acks, number, appended), '\n')
+	p.out = write.AppendJSON(p.out, p.Acks, number, appended)
+	if warning := p.HistoryWarning(); warning != "" && p.Acks != partition.AcksNone {
+		p.out = append(recordjson.AppendText(append(p.out[:len(p.out)-1], `,"warnings":[`...), warning), "]}"...)
+	}
+	p.out = append(p.out, '\n')
 	response.WriteSmall(w, status, where, p.out)
 }
 

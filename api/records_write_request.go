@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -95,7 +96,28 @@ func (p *writeRequest) resolve(ctx context.Context, s *Server, name string) erro
 	if p.Partition >= p.Topic.Partitions {
 		return problem.UnknownPartition(p.Topic.Name, p.Partition, p.Topic.Partitions)
 	}
-	return s.writer.AllowTTL(ctx, &p.Request)
+	if err := p.authorizeTTL(s); err != nil {
+		return err
+	}
+	return s.writer.AllowEnd(ctx, &p.Request)
+}
+
+// authorizeTTL checks a ttl that erases a history.
+func (p *writeRequest) authorizeTTL(s *Server) error {
+	switch {
+	case p.TTL == 0 || p.Limits.Compacted:
+		return nil
+	case p.forKey:
+		return server.ErrNotCompacted
+	case p.Limits.WritersExpire:
+		return nil
+	}
+	if err := s.authz.Require(p.who, auth.Delete, authz.Topic(p.Topic.Name)); err != nil {
+		denied, _ := problem.From(err)
+		return &problem.Error{Code: denied.Code, Cause: err, Detail: denied.Detail +
+			"; a ttl erases the key's history, so it needs that permission or the topic config chronik.key.ttl.writers=true"}
+	}
+	return nil
 }
 
 // create creates the topic. It is called after the first records are validated, so that a
@@ -144,7 +166,10 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 			return err
 		}
 	}
-	if p.TTL != 0 { // only some topics allow it
+	if p.TTL != 0 { // its meaning depends on the topic
+		if p.key == nil {
+			return problem.InvalidParameter(recordjson.TTLName, "requires a key; add key=… to the query")
+		}
 		if err := p.resolve(r.Context(), s, topic); err != nil {
 			return err
 		}
@@ -196,10 +221,14 @@ func (p *writeRequest) addDelay(ctx context.Context, s *Server, topic string) er
 // single describes the write of the record from readRecord. The caller sets its Partition.
 func (p *writeRequest) single(topic string) write.Single {
 	timestamp := write.SingleTimestamp(&recordjson.Record{Timestamp: p.timestamp, Exact: p.exact})
-	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, AsOf: p.AsOf, History: &p.Limits.Takeovers, RecordAppend: partition.RecordAppend{
-		Key: p.key, Value: p.body, Headers: p.TTL.Stored(p.headers, p.key, p.body, p.ClusterTime), Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
+	single := write.Single{Topic: topic, Account: p.Account, Cost: p.cost, AsOf: p.AsOf, History: &p.Limits.Takeovers, RecordAppend: partition.RecordAppend{
+		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
 		Producer: p.Producer, IdempotencyKey: p.IdempotencyKey, BodyHash: p.hash, Owner: p.Owner,
 	}}
+	if p.TTL != 0 || p.Close {
+		p.AddEnd(&single.RecordAppend)
+	}
+	return single
 }
 
 func (p *writeRequest) Names() []string { return p.known }
@@ -242,6 +271,8 @@ func (p *writeRequest) Set(name, v string) (err error) {
 		p.Cond.Key, err = parseKeyCondition(v)
 	case recordjson.TTLName:
 		p.TTL, err = recordjson.ParseTTL(v)
+	case write.CloseParam:
+		p.Close, err = request.ParseBool(name, v)
 	case "fence":
 		if len(v) > partition.MaxFenceToken {
 			return problem.InvalidParameter(name, "a fence token must not exceed %d bytes", partition.MaxFenceToken)
@@ -354,6 +385,7 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 
 // readMatch reads If-Match and If-None-Match of an append, which mean the same as for a PUT of its key.
 func (p *writeRequest) readMatch(r *http.Request) error {
+	defer p.ExpectOpen()
 	match, err := write.ParseIfMatch(r.Header[request.IfMatch])
 	if err != nil {
 		return err

@@ -111,6 +111,8 @@ func (s *Server) routes() []route {
 		{"POST " + producePattern, handle(s.postRecord), produces, oneRecord},
 		{"POST " + partition + "/records", handle(s.postPartitionRecord), produces, oneRecord},
 		{"POST " + topic + "/batches", handle(s.postBatches), produces, batches},
+		{"DELETE " + topic + "/records", handle(s.eraseKey), authz.OnTopic(auth.Delete), raw.retried(replayed)},
+		{"GET " + topic + "/erasures/{erasure}", handle(s.describeErasure), authz.OnTopic(auth.Delete), noInput},
 		{"DELETE " + partition + "/records", handle(s.deleteRecords), authz.OnTopic(auth.Delete), raw.retried(replayed)},
 
 		{"GET /v1/records", handle(s.readTopics), anyUser.And("Read on each topic"), raw},

@@ -30,6 +30,7 @@ var (
 	_ forward.DiskMeasurer    = (*Local)(nil)
 	_ forward.Trimmer         = (*Local)(nil)
 	_ forward.KeyFinder       = (*Local)(nil)
+	_ forward.Streams         = (*Local)(nil)
 	_ forward.KeyScoper       = (*Local)(nil)
 	_ forward.CombinedReader  = (*Local)(nil)
 	_ forward.TimeLister      = (*Local)(nil)

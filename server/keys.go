@@ -36,6 +36,18 @@ func (b *Broker) PlaceKey(topic string, key []byte) (KeyPlacement, error) {
 	return KeyPlacement{topicmeta.KeyPartitions(nil, key, e.Former.Complete(l.Partitions), l.Partitioner, l.Partitions), l, e.Former.Unknown}, nil
 }
 
+// OfflinePartitions returns the partitions of a topic that have no leader.
+func (b *Broker) OfflinePartitions(topic string) (offline []int32) {
+	if e, err := b.cache.Topic(topic); err == nil {
+		for _, p := range e.Partitions {
+			if p.State().Leader == 0 {
+				offline = append(offline, p.Number)
+			}
+		}
+	}
+	return offline
+}
+
 // AllowExpiry must succeed before a record with partition.ExpiresAtHeader is written, so that every later
 // leader looks for expired keys. For a topic that does not exist yet, it only checks that all nodes support that.
 func (b *Broker) AllowExpiry(ctx context.Context, id TopicID) error {

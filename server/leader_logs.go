@@ -23,13 +23,14 @@ type LedLogs struct{ b *Broker }
 // LedLogs returns the partitions that this node leads.
 func (b *Broker) LedLogs() *LedLogs { return &LedLogs{b: b} }
 
-// BeginBatch is Broker.BeginBatch.
+// BeginBatch is Broker.BeginBatch, which also appends to closed streams.
 func (l *LedLogs) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	e, part, err := l.b.cache.Partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
+	r.Unchecked = true
 	return l.b.beginBatch(ctx, e, part, r)
 }
 

@@ -99,7 +99,7 @@ func (b *Broker) appendTo(ctx context.Context, e *hosted.TopicEntry, part *hoste
 	if err := e.CheckWritable(part.Number); err != nil {
 		return nil, err
 	}
-	if r.Cond.Key.Check != partition.KeyAny {
+	if r.Cond.Key.Check != partition.KeyAny && r.Cond.Key.Check != partition.KeyOpen {
 		if err := b.allowKeyCondition(ctx, e); err != nil {
 			return nil, err
 		}
@@ -153,6 +153,9 @@ func (b *Broker) send(ctx context.Context, e *hosted.TopicEntry, part *hosted.Pa
 		return b.beginRecord(ctx, e, part, r)
 	case r.Timestamp < -1 && !b.meta.AwaitAllowed(ctx, format.NegativeTimestamps):
 		return nil, domain.NewTimestampError("a single record cannot have a negative timestamp until all nodes are upgraded; send it in a batch")
+	}
+	if e.Limits.Ends && r.Key != nil && r.Cond == partition.NoConditions && r.Pin == 0 && r.Link.ID == 0 {
+		r.Cond.Key.Check = partition.KeyOpen // the leader then looks the key up without delaying other forwarded requests
 	}
 	ctx, done := b.startForwardedAppend(ctx, e, p)
 	return leader.Record(ctx, domain.LogID(e.Topic.ID, p), &r, done), nil

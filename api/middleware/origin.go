@@ -58,8 +58,8 @@ func foreign(r *http.Request, origin string) bool {
 }
 
 // exposed are the headers of answers that pages may read: those of openapi.yaml.
-const exposed = "Allow, ETag, Location, Log-As-Of, Log-Cursor, Log-End-Offset, Log-Header, Log-Headers-Omitted, Log-High-Watermark, " +
-	"Log-Key, Log-Key-Omitted, Log-Leader, Log-Leader-Epoch, Log-Missed, Log-Missed-Omitted, Log-Next-Offset, Log-Offset, " +
+const exposed = "Allow, ETag, Location, Log-As-Of, Log-Closed, Log-Cursor, Log-End-Offset, Log-Header, Log-Headers-Omitted, Log-High-Watermark, " +
+	"Log-Key, Log-Key-Omitted, Log-Leader, Log-Leader-Epoch, Log-May-Be-Truncated, Log-Missed, Log-Missed-Omitted, Log-Next-Offset, Log-Offset, " +
 	"Log-Partition, Log-Schema-Error, Log-Schema-Id, Log-Search-Failed, Log-Start-Offset, Log-Timestamp, " +
 	"Log-Unconfirmed-Nodes, Log-Warning, Preference-Applied, Retry-After"
 

@@ -34,7 +34,11 @@ func (c *Client) Record(ctx context.Context, id plog.ID, r *partition.RecordAppe
 		e.keyAppend(*r)
 		return c.append(ctx, appendToKey.number, e, 0, done)
 	}
-	m := e.link(r.Link, methodRecord)
+	m := methodRecord
+	if r.Stream {
+		m = methodStreamRecord
+	}
+	m = e.link(r.Link, m)
 	e.record(r)
 	return c.append(ctx, m, e, 0, done)
 }

@@ -71,10 +71,11 @@ func (h *Handler) stage(ctx context.Context, m peer.Method, id plog.ID, d *decod
 	if m == methodLinked {
 		return h.stageLinked(ctx, id, d)
 	}
-	if m != methodRecord {
+	if m != methodRecord && m != methodStreamRecord {
 		return h.batch(ctx, m, id, d)
 	}
 	r := d.record()
+	r.Stream = m == methodStreamRecord
 	if err := d.End(ErrMalformed); err != nil {
 		return nil, err
 	}

@@ -35,7 +35,11 @@ var (
 
 func (e *encoder) keyAppend(r partition.RecordAppend) {
 	c := &r.Cond.Key
-	e.i64(int64(c.Check))
+	if r.Stream {
+		e.i64(int64(c.Check) + streamFlag)
+	} else {
+		e.i64(int64(c.Check))
+	}
 	e.i64(c.Offset)
 	e.i64(int64(c.Layout.Partitions))
 	e.str(string(c.Layout.Partitioner))
@@ -50,13 +54,17 @@ func (e *encoder) keyAppend(r partition.RecordAppend) {
 
 // keyAppend aliases the message.
 func (d *decoder) keyAppend() partition.RecordAppend {
-	c := partition.KeyCondition{Check: partition.KeyCheck(d.VarintIn(int64(partition.KeyLastAt), int64(partition.KeyProbe))), Offset: d.Varint()}
+	check := d.VarintIn(0, 2*streamFlag-1)
+	c := partition.KeyCondition{Check: partition.KeyCheck(check % streamFlag), Offset: d.Varint()}
+	if c.Check == partition.KeyAny || c.Check == partition.KeyExpiredAt || c.Check > partition.KeyOpen {
+		d.Fail("bad key condition")
+	}
 	c.Layout.Partitions, c.Layout.Partitioner = int32(d.Varint()), record.Partitioner(d.str())
 	var next []partition.NextRecord
 	for n := d.count(); n > 0 && !d.Failed(); n-- {
 		next = append(next, partition.NextRecord{Value: d.bytes(), Headers: d.headers(), Timestamp: d.Varint()})
 	}
 	r := d.record()
-	r.Cond.Key, r.Next = c, next
+	r.Cond.Key, r.Next, r.Stream = c, next, check >= streamFlag
 	return r
 }

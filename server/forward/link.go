@@ -32,7 +32,9 @@ func (e *encoder) link(l partition.Link, m peer.Method) peer.Method {
 	return methodLinked
 }
 
-func isAppend(m peer.Method) bool { return m == methodRecord || m == methodBatch || m == methodUpload }
+func isAppend(m peer.Method) bool {
+	return m == methodRecord || m == methodStreamRecord || m == methodBatch || m == methodUpload
+}
 
 // stageLinked stages an append only if its predecessor was staged.
 func (h *Handler) stageLinked(ctx context.Context, id plog.ID, d *decoder) (*replica.Pending, error) {

@@ -199,7 +199,7 @@ var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
 	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &readKey, &appendToKey,
-	&readList, &FindKeyBatch, &diskUse, &logProgress,
+	&readList, &FindKeyBatch, &diskUse, &logProgress, &KeyStream, &Erase, &ErasedTo,
 }
 
 type row interface {

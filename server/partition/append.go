@@ -13,6 +13,9 @@ import (
 // MaxIdempotencyKey is the maximum length of an Idempotency-Key, in bytes.
 const MaxIdempotencyKey = 255
 
+// errKeyUseUnknown is retryable: the metadata that allows the append is on its way to this leader.
+var errKeyUseUnknown = fmt.Errorf("%w: the leader has yet to learn that the topic's keys can end", ErrOffsetNotAvailable)
+
 // Verdict is the result of checking an append. Unless Final reports true, the caller stages the append.
 type Verdict struct {
 	// Duplicate is set if the append was already applied. Answer then holds the original result.
@@ -62,13 +65,17 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	if err := s.checkCapacity(a.Acks); err != nil {
 		return reject(err, 0)
 	}
+	if a.Stream && !s.cfg.Ends {
+		return reject(errKeyUseUnknown, 0)
+	}
+	mayBeClosed := s.cfg.Ends && a.Key != nil
 	if a.Cond == NoConditions {
-		return Verdict{}
+		return Verdict{NeedKey: mayBeClosed}
 	}
 	if v := s.checkConditions(&a.Cond); v.Final() {
 		return v
 	}
-	if a.Cond.Key.Check != KeyAny {
+	if a.Cond.Key.Check != KeyAny || mayBeClosed {
 		return Verdict{NeedKey: true}
 	}
 	return s.checkKey(&a.Cond, a.Key, known)
@@ -153,7 +160,12 @@ func (s *State) validBatch(a *BatchAppend) error {
 	if a.Upload != nil {
 		allowed |= MarkUpload // a retried batch may already have the upload bits set
 	}
+	if !a.Unchecked {
+		allowed |= record.MarkStream
+	}
 	switch {
+	case !a.Unchecked && ofStream(h) && !s.cfg.Ends:
+		return errKeyUseUnknown
 	case a.Upload != nil && (a.Upload.count != h.Count || h.ProducerID >= 0):
 		return fmt.Errorf("%w: the batch does not match its manifest", ErrInvalidAppend)
 	case h.Control() || h.Transactional() != (a.Transaction != nil) || h.Transactional() && h.ProducerID < 0:
@@ -213,7 +225,7 @@ func (s *State) checkConditions(c *Conditions) Verdict {
 
 // CheckFirst checks c for an append to a partition that does not exist yet, by treating that partition as empty.
 func (c *Conditions) CheckFirst() error {
-	if c.Key.Check != KeyAny && c.Key.Offset != NoOffset {
+	if c.Key.Check != KeyAny && c.Key.Check != KeyOpen && c.Key.Offset != NoOffset {
 		return &KeyPreconditionError{Current: NoOffset}
 	}
 	var empty State

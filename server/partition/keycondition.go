@@ -20,6 +20,8 @@ const (
 	KeyProbe
 	// KeyExpiredAt requires that the key's last record has the offset, although it has expired.
 	KeyExpiredAt
+	// KeyOpen requires only what every append does: that the key's stream is not closed.
+	KeyOpen
 )
 
 // KeyCondition is a condition on the last record of an append's key, on any topic.
@@ -40,11 +42,17 @@ type LastRecord struct {
 	Expiry        int64
 	Transactional bool
 	Producer      int64
+	Timestamp     int64 // the highest of its batch
+	// OfStream is set if its batch has record.MarkStream, and Closed if it also closes the stream.
+	OfStream, Closed bool
 }
+
+// NoRecord describes a key without a record.
+func NoRecord() LastRecord { return LastRecord{KeyState: KeyState{Offset: NoOffset}} }
 
 // LastRecordOf describes a record of the batch h.
 func LastRecordOf(h *record.Header, r *record.Record) LastRecord {
-	return LastRecord{KeyState{r.Offset, r.Value != nil}, ExpiryOf(r), h.Transactional(), h.ProducerID}
+	return LastRecord{KeyState{r.Offset, r.Value != nil}, ExpiryOf(r), h.Transactional(), h.ProducerID, h.MaxTimestamp, ofStream(h), closes(h, r)}
 }
 
 // TransactionAt reports whether a producer's transactional record belongs to its open transaction. If not,
@@ -63,7 +71,13 @@ func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdi
 	if l := c.Key.Layout; l != (Layout{}) && l != s.cfg.Layout || c.Key.Check == KeyContinues && last.Offset == NoOffset {
 		return reject(ErrLayoutChanged, 0)
 	}
-	if open, _ := s.TransactionAt(last.Producer, last.Offset); open && last.Transactional {
+	if v := CheckOpen(&last); v.Final() && c.Key.Check != KeyProbe && c.Key.Check != KeyExpiredAt {
+		return v
+	}
+	if !c.onKey() || c.Key.Check == KeyOpen {
+		return Verdict{}
+	}
+	if s.InOpenTransaction(&last) {
 		return reject(ErrKeyInTransaction, last.Offset+1)
 	}
 	current := last.Offset

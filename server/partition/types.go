@@ -85,6 +85,8 @@ type RecordAppend struct {
 	TextHeader bool
 	// Next are further records, which are stored in one batch with the first. They require Cond.Key.
 	Next []NextRecord
+	// Stream stores the records in a batch with record.MarkStream.
+	Stream bool
 }
 
 // BatchAppend is a request to append a record batch (v2) that a client built. The partition takes
@@ -106,6 +108,9 @@ type BatchAppend struct {
 	Pin      Pin
 	Link     Link
 	Trace    *TraceContext // nil if the append is not sampled for tracing
+	// Unchecked is set for Kafka's producers. Their batches are stored even in a closed stream, and must not have
+	// record.MarkStream. It is not forwarded between nodes.
+	Unchecked bool
 }
 
 // Link keeps a forwarded append from overtaking an earlier one that was rejected or lost. The leader accepts the

@@ -202,6 +202,7 @@ func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
 		rec      record.Record
 	)
 	out, spans := record.NewBuilder(a.Header.Codec()), results.Spans
+	out.AddAttributes(a.Header.Attributes & record.MarkStream)
 	for c := a.Upload.cursor(); manifest == nil && c.next() && reader.Next(&rec); {
 		if c.index == spans[0].Index+spans[0].Count {
 			spans = spans[1:]

@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // BeginRecord stages one record, copying its bytes. If it returns an error (from package partition, or
-// from package record for a malformed record), nothing was appended. It blocks only if the append is
-// conditional on a key that must be looked up in the log, or if idempotency entries must be read or spilled.
+// from package record for a malformed record), nothing was appended. It blocks only if the append
+// depends on a key that must be looked up in the log, or if idempotency entries must be read or spilled.
 func (r *Replica) BeginRecord(a partition.RecordAppend) (*Pending, error) {
 	return r.BeginRecordContext(r.ctx, a)
 }
@@ -23,12 +22,12 @@ func (r *Replica) BeginRecordContext(ctx context.Context, a partition.RecordAppe
 	if !errors.Is(err, errNeedKey) {
 		return p, err
 	}
-	for range keyAttempts {
-		if p, err := r.tryConditional(ctx, &a); !errors.Is(err, errNeedKey) {
-			return p, err
-		}
-	}
-	return nil, &partition.ThrottledError{RetryAfter: time.Second}
+	return r.beginAfterLookup(ctx, a)
+}
+
+// beginAfterLookup takes a copy of a, so that an append without a lookup does not allocate it.
+func (r *Replica) beginAfterLookup(ctx context.Context, a partition.RecordAppend) (*Pending, error) {
+	return r.withKeys(ctx, [][]byte{a.Key}, func(l *keyLookup) (*Pending, error) { return r.tryRecord(&a, l) })
 }
 
 func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pending, error) {
@@ -48,11 +47,17 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pend
 		return nil, err
 	}
 	r.endYieldIfDue(now)
+	if lookup != nil { // first, because a marker changes the offset that the record gets
+		if _, err := r.settleKeys(lookup); err != nil {
+			r.mu.Unlock()
+			return nil, err
+		}
+	}
 	r.st.Recall(spilled)
 	v := r.st.CheckRecord(now.earliest, a, nil)
 	r.st.Recall(nil)
 	if v.NeedKey && lookup != nil {
-		v = r.checkKey(a, lookup)
+		v = r.st.CheckLastRecord(r.clusterTime(), &a.Cond, lookup.last[0])
 	}
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
@@ -83,11 +88,11 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pend
 // stageRecord adds a validated record to the open batch, which collects records for the next sync. The caller holds mu.
 func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *Pending {
 	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency() || len(a.Next) > 0
-	if k.b != nil && (alone || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
+	if k.b != nil && (alone || k.stream != a.Stream || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
 		r.seal()
 	}
 	if k.b == nil {
-		r.openBatch(now)
+		r.openBatch(now, a.Stream)
 	}
 	ts := k.timestamp(now, a.Timestamp)
 	headers := a.Headers
@@ -125,13 +130,32 @@ func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 
 // BeginBatch stages a client's batch, or rejects it as BeginRecord does. It takes ownership of a.Batch.
 func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
+	p, err := r.beginBatch(a, nil)
+	if !errors.Is(err, errNeedKey) {
+		return p, err
+	}
+	return r.beginBatchAfterLookup(a)
+}
+
+func (r *Replica) beginBatchAfterLookup(a partition.BatchAppend) (*Pending, error) {
+	keys, err := distinctKeys(a.Batch, r.opts.MaxDecompressed)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys) == 0 {
+		return r.beginBatch(a, new(keyLookup))
+	}
+	return r.withKeys(r.ctx, keys, func(l *keyLookup) (*Pending, error) { return r.beginBatch(a, l) })
+}
+
+func (r *Replica) beginBatch(a partition.BatchAppend, lookup *keyLookup) (*Pending, error) {
 	var noRoom error
 	if a.Upload != nil {
 		noRoom = r.makeRoom()
 	}
 	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
 	r.mu.Lock()
-	p, first, err := r.tryBatch(now, &a, noRoom)
+	p, first, err := r.tryBatch(now, &a, lookup, noRoom)
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -143,7 +167,7 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 }
 
 // tryBatch returns noRoom, the result of makeRoom, unless the batch is a duplicate.
-func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, noRoom error) (*Pending, bool, error) {
+func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, lookup *keyLookup, noRoom error) (*Pending, bool, error) {
 	if a.Upload != nil {
 		spilled, err := r.recall(now.earliest, partition.BatchQuery(a.Upload))
 		if err != nil {
@@ -159,7 +183,15 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, noRoom error) (
 	if a.Transaction != nil {
 		a.Acks = partition.AcksAll // a failover must not lose the records of a transaction that commits
 	}
+	if lookup != nil && len(lookup.keys) > 0 { // first, because a marker changes the offsets that the batch gets
+		if _, err := r.settleKeys(lookup); err != nil {
+			return nil, false, err
+		}
+	}
 	v := r.st.CheckBatch(now.earliest, a)
+	if !v.Final() && !a.Unchecked && r.st.Config().Ends {
+		v = checkOpen(lookup, v)
+	}
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
 		return p, false, err

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A conditional append looks its key up without the lock, because that reads files. Under the lock it then
+// An append that depends on its keys looks them up without the lock, because that reads files. Under the lock it then
 // searches only the batches that were appended meanwhile, which the replica keeps while any lookup runs.
 
 const (
@@ -45,56 +45,63 @@ func (b *recentBatches) add(data []byte, h record.Header) {
 	b.list, b.bytes = append(b.list, recentBatch{h, data}), b.bytes+len(data)
 }
 
-// keyLookup is a key's last record below an offset.
+// keyLookup has the last records of distinct keys below an offset.
 type keyLookup struct {
-	last  partition.LastRecord
-	below int64
-	epoch int32
+	keys    [][]byte
+	last    []partition.LastRecord
+	indexes map[string]int // of keys; nil until it is needed
+	below   int64
+	epoch   int32
 }
 
-// tryConditional is tryRecord after a lookup of the key.
-func (r *Replica) tryConditional(ctx context.Context, a *partition.RecordAppend) (*Pending, error) {
+// withKeys looks keys up and calls try, until that no longer returns errNeedKey.
+func (r *Replica) withKeys(ctx context.Context, keys [][]byte, try func(*keyLookup) (*Pending, error)) (*Pending, error) {
+	l := &keyLookup{keys: keys}
+	r.countLookups(1)
+	defer r.countLookups(-1)
+	for range keyAttempts {
+		err := r.lookUp(ctx, l)
+		var p *Pending
+		if err == nil {
+			p, err = try(l)
+		}
+		if !errors.Is(err, errNeedKey) {
+			return p, err
+		}
+	}
+	return nil, &partition.ThrottledError{RetryAfter: time.Second}
+}
+
+func (r *Replica) lookUp(ctx context.Context, l *keyLookup) error {
 	rewrites := r.log.Rewrites()
 	r.mu.Lock()
-	r.recent.lookups++
-	offs, end, err := r.offsets(), r.log.EndOffset(), r.st.TailKnown()
+	offs, end, erases, err := r.offsets(), r.log.EndOffset(), r.st.Config().Erases, r.st.TailKnown()
 	r.mu.Unlock()
-	defer r.endLookup()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	found, err := r.keyIndex().Last(ctx, keyindex.LastQuery{Keys: [][]byte{a.Key}, To: end, GapTimeout: lookupTimeout})
-	if err := r.checkLookup(offs, rewrites, err); err != nil {
-		return nil, err
-	}
-	return r.tryRecord(a, &keyLookup{found[0], end, offs.LeaderEpoch})
+	l.below, l.epoch = end, offs.LeaderEpoch
+	l.last, err = r.keyIndex().Last(ctx, keyindex.LastQuery{Keys: l.keys, To: end, GapTimeout: lookupTimeout, Erasures: erases})
+	return r.checkLookup(offs, rewrites, err)
 }
 
-func (r *Replica) endLookup() {
+func (r *Replica) countLookups(change int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.recent.lookups--
+	r.recent.lookups += change
 	if r.recent.lookups == 0 {
 		r.recent = recentBatches{}
 	}
 }
 
-// checkKey decides the condition of an append, unless the lookup is too old for that. The caller holds mu.
-func (r *Replica) checkKey(a *partition.RecordAppend, l *keyLookup) partition.Verdict {
-	if l.epoch != r.st.LeaderEpoch() || !r.opts.Mutation.NoRecentKeys && !r.updateLookup(a.Key, l) {
-		return partition.Verdict{NeedKey: true}
-	}
-	return r.st.CheckLastRecord(r.clusterTime(), &a.Cond, l.last)
-}
-
 // updateLookup applies the records that were staged since a lookup began, and reports whether it could.
-func (r *Replica) updateLookup(key []byte, l *keyLookup) bool {
-	if r.pack.b != nil && r.pack.b.MayHaveKey(key) {
+func (r *Replica) updateLookup(l *keyLookup) bool {
+	if r.pack.b != nil && (len(l.keys) > 1 || r.pack.b.MayHaveKey(l.keys[0])) {
 		r.seal()
 	}
 	list := r.recent.list
 	for _, b := range list[sort.Search(len(list), func(i int) bool { return list[i].header.BaseOffset >= l.below }):] {
-		if b.header.BaseOffset != l.below || !l.apply(key, &b) {
+		if b.header.BaseOffset != l.below || !l.apply(&b) {
 			return false
 		}
 		l.below = b.header.NextOffset()
@@ -102,21 +109,49 @@ func (r *Replica) updateLookup(key []byte, l *keyLookup) bool {
 	return l.below == r.log.EndOffset()
 }
 
-func (l *keyLookup) apply(key []byte, b *recentBatch) (ok bool) {
+func (l *keyLookup) apply(b *recentBatch) (ok bool) {
 	switch h := &b.header; {
 	case h.Control():
-		m, isMarker, err := record.ParseMarker(b.data)
-		aborted := isMarker && !m.Commit && l.last.Transactional && l.last.Producer == h.ProducerID && m.First <= l.last.Offset
-		return err == nil && !aborted
-	case h.Codec() == record.CodecNone && !bytes.Contains(b.data, key):
+		return l.applyControl(b)
+	case len(l.keys) == 1 && h.Codec() == record.CodecNone && !bytes.Contains(b.data, l.keys[0]):
 		return true
 	}
 	var reader record.Reader
 	h, err := reader.Reset(b.data, 0)
 	for rec := (record.Record{}); reader.Next(&rec); {
-		if rec.Key != nil && bytes.Equal(rec.Key, key) {
-			l.last = partition.LastRecordOf(&h, &rec)
+		if i, found := l.indexOf(rec.Key); found && rec.Key != nil {
+			l.last[i] = partition.LastRecordOf(&h, &rec)
 		}
 	}
 	return errors.Join(err, reader.Err()) == nil
+}
+
+func (l *keyLookup) applyControl(b *recentBatch) (ok bool) {
+	m, ends, err := record.ParseMarker(b.data)
+	e, erases, bad := record.ParseErasure(b.data)
+	var erased record.Erasures
+	erased.Add(b.header.BaseOffset, &e)
+	for i, last := range l.last {
+		if ends && !m.Commit && last.Transactional && last.Producer == b.header.ProducerID && m.First <= last.Offset {
+			return false
+		}
+		if erases && erased.Covers(l.keys[i], last.Offset) {
+			l.last[i] = partition.NoRecord()
+		}
+	}
+	return err == nil && bad == nil
+}
+
+func (l *keyLookup) indexOf(key []byte) (i int, found bool) {
+	if len(l.keys) == 1 {
+		return 0, bytes.Equal(key, l.keys[0])
+	}
+	if l.indexes == nil {
+		l.indexes = make(map[string]int, len(l.keys))
+		for i, key := range l.keys {
+			l.indexes[string(key)] = i
+		}
+	}
+	i, found = l.indexes[string(key)]
+	return i, found
 }

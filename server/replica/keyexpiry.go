@@ -10,7 +10,12 @@ import (
 )
 
 // SkipPermanent returns the first offset, from the given one on, whose record may have an expiry time.
-func (r *Replica) SkipPermanent(offset int64) int64 { return r.keyIndex().SkipPermanent(offset) }
+func (r *Replica) SkipPermanent(offset int64) int64 {
+	if r.Config().KeyTTL > 0 {
+		return offset
+	}
+	return r.keyIndex().SkipPermanent(offset)
+}
 
 // Expire stages the tombstone of an expired record, unless the key has a later one. It does not wait for the commit.
 func (r *Replica) Expire(ctx context.Context, key []byte, offset, expiry int64) error {
@@ -29,23 +34,32 @@ func (r *Replica) Expire(ctx context.Context, key []byte, offset, expiry int64) 
 	return err
 }
 
-// noteCopied calls Options.OnExpiring if batches from another cluster have the first expiry time.
+// noteCopied calls Options.OnExpiring and OnStreams if batches from another cluster are the first to need that.
 func (r *Replica) noteCopied(batches []byte) error {
-	if r.opts.OnExpiring == nil || r.expiring.Load() || !r.Config().Compact {
-		return nil
-	}
+	cfg := r.Config()
 	var reader record.Reader
 	for len(batches) > 0 {
-		h, err := reader.Reset(batches, 0)
+		batch, rest, err := record.Split(batches)
 		if err != nil {
 			break // the append reports a malformed batch
 		}
-		if bytes.Contains(reader.Rest(), []byte(partition.ExpiresAtHeader)) {
-			err = r.opts.OnExpiring()
-			r.expiring.Store(err == nil)
-			return err
+		h, _ := record.ParseHeader(batch)
+		_, erases, _ := record.ParseErasure(batch)
+		if ends := h.Attributes&record.MarkStream != 0; r.opts.OnStreams != nil && (ends && !cfg.Ends || erases && !cfg.Erases) {
+			if err := r.opts.OnStreams(ends); err != nil {
+				return err
+			}
 		}
-		batches = batches[h.Size():]
+		if r.opts.OnExpiring != nil && cfg.Compact && !r.expiring.Load() {
+			_, err = reader.Reset(batch, 0)
+			if err == nil && bytes.Contains(reader.Rest(), []byte(partition.ExpiresAtHeader)) {
+				if err := r.opts.OnExpiring(); err != nil {
+					return err
+				}
+				r.expiring.Store(true)
+			}
+		}
+		batches = rest
 	}
 	return nil
 }

@@ -32,8 +32,11 @@ func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool,
 
 // KeysFrom is like Key for many keys. A key without a committed write at or after from gets an offset below from.
 func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
+	if !r.Config().Compact {
+		return nil, partition.ErrNotCompacted
+	}
 	for range keyAttempts {
-		found, err := r.committedRecords(ctx, from, keys)
+		found, _, err := r.committedRecords(ctx, from, keys)
 		if errors.Is(err, errNeedKey) {
 			continue
 		}
@@ -46,26 +49,24 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 	return nil, &partition.ThrottledError{RetryAfter: time.Second}
 }
 
-func (r *Replica) committedRecords(ctx context.Context, from int64, keys [][]byte) ([]partition.LastRecord, error) {
+// committedRecords returns the last records of keys below the high watermark, which is end.
+func (r *Replica) committedRecords(ctx context.Context, from int64, keys [][]byte) (found []partition.LastRecord, end int64, err error) {
 	rewrites := r.log.Rewrites()
 	r.mu.Lock()
-	offs, err := r.offsets(), r.down
-	if err == nil && !r.st.Config().Compact {
-		err = partition.ErrNotCompacted
-	}
-	err = cmp.Or(err, r.st.TailKnown())
+	offs, erases, err := r.offsets(), r.st.Config().Erases, cmp.Or(r.down, r.st.TailKnown())
 	r.mu.Unlock()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	visible := visibility{r: r, stable: offs.LastStable, scanned: offs.HighWatermark}
-	found, err := r.keyIndex().Last(ctx, keyindex.LastQuery{
-		Keys: keys, From: from, To: offs.HighWatermark, Hidden: func(h *record.Header) bool { return visible.hides(ctx, h) },
+	found, err = r.keyIndex().Last(ctx, keyindex.LastQuery{
+		Keys: keys, From: from, To: offs.HighWatermark, Erasures: erases,
+		Hidden: func(h *record.Header) bool { return visible.hides(ctx, h) },
 	})
 	if err := r.checkLookup(offs, rewrites, cmp.Or(err, visible.err)); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return found, nil
+	return found, offs.HighWatermark, nil
 }
 
 // checkLookup returns the error of a lookup that began with the given offsets and number of rewrites.

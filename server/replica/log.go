@@ -14,6 +14,7 @@ type fullLog interface {
 	remover
 	emptier
 	backlogWriter
+	eraser
 	keyindex.LocalLog
 }
 

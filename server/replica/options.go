@@ -90,6 +90,8 @@ type Options struct {
 	Keys *keyindex.Set
 	// OnExpiring, unless nil, must succeed before a mirror or a restore stores a record with an expiry time.
 	OnExpiring func() error
+	// OnStreams is the same for an erasure marker, or with ends, for a batch with record.MarkStream.
+	OnStreams func(ends bool) error
 	// Skippable, unless nil, returns the damaged ranges that the replay of the log may leave out.
 	Skippable func() []plog.Damage
 	// Mutation disables safety checks, to verify that tests detect their absence.

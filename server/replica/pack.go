@@ -37,6 +37,7 @@ type pack struct {
 	opened            moment
 	logAppendTime     bool // all records get opened.wall as their timestamp
 	hasIdempotencyKey bool // a record in the batch has an Idempotency-Key
+	stream            bool // the batch has record.MarkStream
 	gate              *gate
 	stopDeadline      func() // is set while a timer will close the batch; see hold.go
 	// These buffers are reused to encode the Idempotency-Key header.
@@ -72,7 +73,7 @@ func (p *pack) timestamp(now moment, ts int64) int64 {
 }
 
 // openBatch starts a batch at the end of the log.
-func (r *Replica) openBatch(now moment) {
+func (r *Replica) openBatch(now moment, stream bool) {
 	cfg := r.st.Config()
 	p := &r.pack
 	p.base, p.opened, p.logAppendTime, p.hasIdempotencyKey = r.st.End(), now, cfg.LogAppendTime, false
@@ -81,7 +82,10 @@ func (r *Replica) openBatch(now moment) {
 	if p.logAppendTime {
 		p.b.SetAppendTime(now.wall)
 	}
-	p.gate = &gate{}
+	if stream {
+		p.b.AddAttributes(record.MarkStream)
+	}
+	p.gate, p.stream = &gate{}, stream
 }
 
 // seal closes the open batch, if there is one, and appends it to the log.

@@ -35,6 +35,10 @@ type (
 		ExpectBacklog(end int64)
 		LiveSyncTime() time.Duration
 	}
+	eraser interface {
+		ErasedOffset() int64
+		LateArrival(from, to int64) int64
+	}
 	overlapper  interface{ OverlapsCycles() bool }
 	exhaustible interface{ DiskExhausted() bool }
 )
@@ -50,6 +54,7 @@ type adaptedLog struct {
 	remover
 	emptier
 	backlogWriter
+	eraser
 	keyindex.LocalLog
 }
 
@@ -59,7 +64,7 @@ func adaptLog(log Log) fullLog {
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
-		methodsOr[backlogWriter](log, f), methodsOr[keyindex.LocalLog](log, f),
+		methodsOr[backlogWriter](log, f), methodsOr[eraser](log, f), methodsOr[keyindex.LocalLog](log, f),
 	}
 }
 
@@ -82,6 +87,8 @@ func (fallbackLog) LimitPurge(int64)                            {}
 func (fallbackLog) ExpectBacklog(int64)                         {}
 func (fallbackLog) LiveSyncTime() time.Duration                 { return 0 }
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
+func (fallbackLog) ErasedOffset() int64                         { return 0 }
+func (fallbackLog) LateArrival(int64, int64) int64              { return 0 }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
 
 func (fallbackLog) ReadPart([]byte, int64, int, bool) []byte { return nil }

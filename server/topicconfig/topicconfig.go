@@ -96,6 +96,9 @@ func checkTogether(configs map[string]string, replicas int32) error {
 		return fmt.Errorf("%w: min.compaction.lag.ms=%d exceeds max.compaction.lag.ms=%d",
 			ErrInvalid, v.MinCompactionLag.Milliseconds(), v.MaxCompactionLag.Milliseconds())
 	}
+	if v.Compact && v.KeyTTL > 0 {
+		return fmt.Errorf("%w: %s needs cleanup.policy=delete; in a compacted topic, write each value with a ttl", ErrInvalid, keyTTL)
+	}
 	return checkTiering(configs, false)
 }
 

@@ -18,7 +18,7 @@ import (
 // other, so one is always intact. A journal file is recycled only after neither checkpoint file needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
-	checkpointVersion = 5 // the newest version that this release reads
+	checkpointVersion = 6 // the newest version that this release reads
 	checkpointHeader  = 96
 )
 
@@ -28,6 +28,7 @@ const (
 	abortsVersion = 3 // segEntry.Aborts
 	purgedVersion = 4 // logEntry.Purged
 	gapsVersion   = 5 // segEntry.SourceGaps and OnlyHoles
+	erasedVersion = 6 // logEntry.Erased
 )
 
 func (s *Store) checkpointName(copy int) string {
@@ -55,6 +56,7 @@ type logEntry struct {
 	HW          int64
 	Cleaned     int64
 	Purged      int64
+	Erased      int64
 	Broken      string // why the log is unusable; empty if it is usable
 	Epochs      epochs
 	Segs        []segEntry
@@ -201,7 +203,7 @@ func (l *Log) entry() (e logEntry, ok bool) {
 	}
 	e = logEntry{
 		ID: l.id, Incarnation: l.incarnation, LSN: l.recoveryLSN(), Start: l.start.Load(), Empty: l.emptyBase,
-		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), log: l,
+		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), Erased: l.erased, log: l,
 	}
 	if l.unusable != nil {
 		e.Broken, e.LSN = l.unusable.Error(), l.s.journaled.Load()
@@ -321,13 +323,16 @@ func (c *checkpoint) encode() []byte {
 func (c *checkpoint) version() uint32 {
 	version := uint32(1)
 	for i := range c.Logs {
+		if c.Logs[i].Erased > 0 {
+			return erasedVersion
+		}
 		if c.Logs[i].Purged != c.Logs[i].Cleaned {
-			version = purgedVersion
+			version = max(version, purgedVersion)
 		}
 		for j := range c.Logs[i].Segs {
 			switch e := &c.Logs[i].Segs[j]; {
 			case e.SourceGaps:
-				return gapsVersion
+				version = gapsVersion
 			case e.Aborts:
 				version = max(version, abortsVersion)
 			case e.Late != 0:

@@ -31,6 +31,9 @@ func (e *logEntry) append(b []byte, version uint32) []byte {
 	if version >= purgedVersion {
 		b = binary.AppendVarint(b, e.Purged)
 	}
+	if version >= erasedVersion {
+		b = binary.AppendVarint(b, e.Erased)
+	}
 	b = binary.AppendUvarint(b, uint64(len(e.Broken)))
 	b = append(b, e.Broken...)
 	b = binary.AppendUvarint(b, uint64(len(e.Epochs)))
@@ -92,6 +95,9 @@ func readLogEntry(d *binread.Reader, version uint32) (e logEntry) {
 	e.Purged = e.Cleaned // default for old versions, which lack Purged: compaction removed nothing above Cleaned
 	if version >= purgedVersion {
 		e.Purged = d.Varint()
+	}
+	if version >= erasedVersion {
+		e.Erased = d.Varint()
 	}
 	e.Broken = string(d.Bytes())
 	for range d.Count(2) {

@@ -35,7 +35,7 @@ type Log struct {
 	io    fileLock
 	stale bool // the active segment's file may have discarded bytes past its end; guarded by io
 
-	rewriteMu sync.Mutex // is held by a compaction or a repair of this log; taken before all other locks
+	rewriteMu sync.Mutex // is held by a compaction, an erasure or a repair of this log; taken before all other locks
 
 	stateMu       sync.Mutex // serializes access to the snapshot files; taken before mu
 	stateDirDirty bool       // snapshots were removed without a directory sync; guarded by stateMu
@@ -61,6 +61,7 @@ type Log struct {
 	gen          uint64 // counts truncations and resets, so that readers can detect a concurrent one
 	streamFailed bool   // a Stream failed, so all further reads go through Read
 	cleaned      int64  // the log is compacted below this offset
+	erased       int64  // see ErasedOffset
 	rewrites     uint64 // number of segments that compaction has replaced
 	sparedSeg    uint64 // file number of a segment whose tombstones are kept only because they end the log
 	replayedFrom int64  // Open replayed the batches from this offset on from the journal

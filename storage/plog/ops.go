@@ -276,7 +276,7 @@ func (l *Log) cutTo(to int64, c *cutPoint) {
 	l.end.Store(end)
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.taken = min(l.taken, end)
-	l.cleaned = min(l.cleaned, end)
+	l.cleaned, l.erased = min(l.cleaned, end), min(l.erased, end)
 	l.purged.Store(min(l.purged.Load(), end))
 	l.localPurged.Store(min(l.localPurged.Load(), end))
 	l.recount()
@@ -295,7 +295,7 @@ func (l *Log) resetTo(start int64) {
 	l.clear()
 	l.gen++
 	l.epochs, l.aborts, l.hasAborts = nil, aborts{from: start}, false
-	l.emptyBase, l.cleaned, l.taken = start, start, start
+	l.emptyBase, l.cleaned, l.taken, l.erased = start, start, start, 0
 	l.purged.Store(0)
 	l.localPurged.Store(0)
 	l.start.Store(start)

@@ -193,6 +193,8 @@ type Config struct {
 	// MinDirtyRatio is the share of a log's bytes that must be uncompacted for maintenance
 	// to compact it (min.cleanable.dirty.ratio). Default 0.5.
 	MinDirtyRatio float64
+	// LateAfter, unless 0, is an age from which the arrival time of a batch is kept; see Log.LateArrival.
+	LateAfter time.Duration
 }
 
 // sealAge returns the age at which the active segment is sealed, or 0 if there is no age limit.

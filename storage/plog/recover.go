@@ -83,7 +83,7 @@ func newRecovery(s *Store, c *checkpoint) *recovery {
 // load creates a log from its checkpoint entry.
 func (r *recovery) load(e *logEntry) {
 	l := &recoveringLog{Log: newLog(r.s, e.ID, e.Incarnation), lsn: e.LSN}
-	l.emptyBase, l.cleaned, l.epochs = e.Empty, e.Cleaned, e.Epochs
+	l.emptyBase, l.cleaned, l.erased, l.epochs = e.Empty, e.Cleaned, e.Erased, e.Epochs
 	l.SetHighWatermark(e.HW)
 	l.purged.Store(e.Purged)
 	for i := range e.Segs {

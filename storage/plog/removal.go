@@ -1,5 +1,7 @@
 package plog
 
+import "sort"
+
 // Expiry says that from the time At (Unix milliseconds) on, retention may delete the records below the offset End.
 type Expiry struct{ End, At int64 }
 
@@ -38,15 +40,11 @@ func (l *Log) LateArrival(from, to int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := l.cfg.RestoredAt
-	for _, seg := range l.segs {
-		if seg.End.Next > from && seg.Base < to {
-			at = max(at, seg.Late)
-		}
+	for i := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].End.Next > from }); i < len(l.segs) && l.segs[i].Base < to; i++ {
+		at = max(at, l.segs[i].Late)
 	}
-	for _, b := range l.tail.batches()[l.tail.from(from):] {
-		if b.base < to {
-			at = max(at, b.late)
-		}
+	for q := l.tail.batches()[l.tail.from(from):]; len(q) > 0 && q[0].base < to; q = q[1:] {
+		at = max(at, q[0].late)
 	}
 	return at
 }

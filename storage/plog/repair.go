@@ -225,6 +225,7 @@ func (w *repair) copyDamaged(old *segment.Segment, d segment.Damage) error {
 func (l *Log) noteRepair(seg *segment.Segment, from int64) {
 	l.streamFailed, l.hasAborts = false, l.hasAborts || seg.Aborts
 	l.aborts.storedBelow(seg.End.Next)
+	l.erased = min(l.erased, from) // the copy may be from a replica that still has erased records
 	if from >= l.cleaned {
 		return
 	}

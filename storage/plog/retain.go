@@ -148,9 +148,17 @@ func (l *Log) retainTo(now, latest int64, limit *atomic.Int64) (to int64, more b
 	return to, more
 }
 
-// isLate reports whether a batch that arrives now is already past its retention. The caller holds l.mu.
+// isLate reports whether a batch that arrives now is already past its retention, or Config.LateAfter. The caller holds l.mu.
 func (l *Log) isLate(maxTs, now int64) bool {
-	return l.cfg.Retention > 0 && maxTs < now-l.cfg.Retention.Milliseconds()
+	age := l.cfg.lateAfter()
+	return age > 0 && maxTs < now-age
+}
+
+func (c *Config) lateAfter() (millis int64) {
+	if c.LateAfter > 0 && (c.Retention <= 0 || c.LateAfter < c.Retention) {
+		return max(c.LateAfter.Milliseconds(), 1)
+	}
+	return c.Retention.Milliseconds()
 }
 
 // claim sets the configuration of a recovered log. A batch that arrives already past its retention

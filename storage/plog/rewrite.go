@@ -45,10 +45,15 @@ func (w *rewriter) batch(h *record.Header, b []byte) error {
 	if err != nil {
 		return err
 	}
-	if keep := w.c.cfg.Retention.Milliseconds(); keep > 0 && n.Count > 0 && n.MaxTimestamp < h.MaxTimestamp-keep {
-		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // removing records must not make the batch expire earlier
-	}
+	w.keepAge(h, &n)
 	return w.add(&n, out)
+}
+
+// keepAge prevents that a batch expires earlier because it has lost its newest records.
+func (w *rewriter) keepAge(old, rewritten *record.Header) {
+	if keep := w.c.cfg.lateAfter(); keep > 0 && rewritten.Count > 0 && rewritten.MaxTimestamp < old.MaxTimestamp-keep {
+		w.seg.Late = max(w.seg.Late, old.MaxTimestamp)
+	}
 }
 
 // add buffers a batch for the new segment, and takes ownership of it.

@@ -24,14 +24,20 @@ func (s *Store) requestSnapshots(ctx context.Context) {
 	var requested []<-chan struct{}
 	for _, l := range s.allLogs() {
 		if owner := l.snapshotter(); owner != nil && (l.compactionHeld() || l.retentionHeld(now, latest)) {
-			if saved := owner.RequestSnapshot(); saved != nil {
-				requested = append(requested, saved)
-			}
+			requested = append(requested, owner.RequestSnapshot())
 		}
 	}
+	awaitSnapshots(ctx, requested...)
+}
+
+// awaitSnapshots waits for results of RequestSnapshot, up to snapshotWait.
+func awaitSnapshots(ctx context.Context, requested ...<-chan struct{}) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotWait)
 	defer cancel()
 	for _, saved := range requested {
+		if saved == nil {
+			continue
+		}
 		select {
 		case <-saved:
 		case <-ctx.Done():

@@ -87,6 +87,20 @@ func ParseErasure(b []byte) (e Erasure, ok bool, err error) {
 	return e, true, nil
 }
 
+// Erases reports whether a control record is an Erasure of a key.
+func Erases(control *Record, key []byte) bool {
+	if string(control.Key) != erasureKey || len(control.Value) == 0 {
+		return false
+	}
+	want := DigestOf(key)
+	for d := range slices.Chunk(control.Value[1:], len(want)) {
+		if bytes.Equal(d, want[:]) {
+			return true
+		}
+	}
+	return false
+}
+
 // ErasedKey is a key and the offset of a marker that erases it.
 type ErasedKey struct {
 	Digest KeyDigest
@@ -183,7 +197,9 @@ func rebuildBelow(h *Header, r Reader, offset int64) *Builder {
 	b.Reset(h.BaseOffset, h.LeaderEpoch)
 	b.SetProducer(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
 	b.AddAttributes(h.Attributes)
-	b.h.MaxTimestamp = h.MaxTimestamp // removing records must not make the others expire earlier
+	if h.LogAppendTime() {
+		b.SetAppendTime(h.MaxTimestamp)
+	}
 	for rec := (Record{}); r.Next(&rec) && rec.Offset < offset; {
 		b.AppendAt(rec.Offset, rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 	}

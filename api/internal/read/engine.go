@@ -18,6 +18,7 @@
 // ahead.go combines the fetches from other nodes.
 // scan.go applies the limits of a search to records that the caller reads.
 // open.go finds the start and end offsets (timelookup*.go), and cursor*.go defines the cursor format.
+// stream.go has what a read by key knows about its key: erasures, a close, and offline partitions.
 // rewind.go moves the positions whose records were lost.
 // wait.go waits for records, and changes.go tracks the partitions that have changed meanwhile.
 package read
@@ -157,7 +158,7 @@ type Options struct {
 	// NewestFirst it is where the read stops.
 	Offset int64
 	Time   int64 // Unix milliseconds
-	Tail   int64 // number of offsets before the end
+	Tail   int64 // number of offsets before the end, or of records before the end of Query.Key
 	Latest bool
 
 	// AsOf is when Offset was read, in Unix milliseconds, or 0. Later rewinds apply to it as to a cursor.

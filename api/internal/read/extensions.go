@@ -21,6 +21,7 @@ type ExtendedBroker struct {
 	layouts     keyPlacer        // if nil, only a key's current partition is searched first
 	remoteReads remoteReader     // if nil, each fetch from another node takes a round trip
 	keyBatches  keyBatchFinder   // if nil, a key and its record take a call each
+	streams     streamFinder     // if nil, reads by key ignore erasures, closed streams and offline partitions
 }
 
 type watcher interface {
@@ -48,6 +49,12 @@ type keyPlacer interface {
 	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 }
 
+type streamFinder interface {
+	keyPlacer
+	KeyStream(ctx context.Context, topic string, p int32, key []byte, from int64) (partition.KeyStream, error)
+	OfflinePartitions(topic string) []int32
+}
+
 type offsetsLister interface {
 	ListOffsets(ctx context.Context, list []server.PartitionOffsets, confirm bool)
 }
@@ -70,7 +77,7 @@ type keyBatchFinder interface {
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
@@ -86,5 +93,6 @@ func Extend(b Broker) ExtendedBroker {
 	e.layouts, _ = b.(keyPlacer)
 	e.remoteReads, _ = b.(remoteReader)
 	e.keyBatches, _ = b.(keyBatchFinder)
+	e.streams, _ = b.(streamFinder)
 	return e
 }

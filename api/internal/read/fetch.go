@@ -71,6 +71,9 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 				continue
 			}
 		}
+		if err := r.checkStream(ctx, ps, res.Batches); err != nil {
+			return nil, err
+		}
 		r.refreshSchemas(ps, res.Batches)
 		return r.reportLost(ps, res.Batches), nil
 	}

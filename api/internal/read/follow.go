@@ -54,6 +54,7 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 			}
 			f.rechecked = (f.rechecked + 1) % len(r.parts)
 		}
+		r.resumeSkipped(ctx)
 		if err := r.authorizeAll(); err != nil { // credentials expire without a signal
 			return true, err
 		}

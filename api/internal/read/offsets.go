@@ -41,7 +41,7 @@ func (r *Reader) refreshWhere(ctx context.Context, want func(*partitionState) bo
 		switch ps := &r.parts[i]; {
 		case listed.Known:
 			ps.setOffsets(listed.Offsets)
-		case want == nil || want(ps):
+		case !ps.skipped && (want == nil || want(ps)):
 			if err := r.refresh(ctx, ps); err != nil && (tolerate == nil || !tolerate(ps, err)) {
 				return err
 			}
@@ -66,7 +66,7 @@ func (r *Reader) confirmAll(ctx context.Context) (err error) {
 	}
 	for i, listed := range r.listOffsets(ctx, true, nil) {
 		ps := &r.parts[i]
-		if ps.minWatermark = listed.Offsets.HighWatermark; listed.Known {
+		if ps.minWatermark = listed.Offsets.HighWatermark; listed.Known || ps.skipped {
 			continue
 		}
 		if ps.minWatermark, err = r.engine.Confirm(ctx, true, ps.topic.Name, ps.partition); err != nil {

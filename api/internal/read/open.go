@@ -42,7 +42,13 @@ func (e *Engine) Open(ctx context.Context, opts Options, topics ...server.Topic)
 		}
 		r.opts.Offset = r.resume(r.topics[0], opts.Partition, opts.AsOf, opts.Offset)
 	}
+	if err := r.placeKey(ctx); err != nil {
+		return nil, err
+	}
 	err := r.seek(ctx)
+	if err == nil {
+		err = r.findStreams(ctx)
+	}
 	if err == nil && r.takeover != 0 { // the topics were not looked up at the same moment
 		err = r.followRewinds()
 	}
@@ -121,6 +127,9 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 	}
 	for i := range r.parts {
 		ps := &r.parts[i]
+		if ps.skipped && (at == nil || newest) {
+			continue
+		}
 		if at == nil || newest { // NewestFirst stops at the start, so it needs that on every page
 			if err := r.moveToStart(ctx, ps); err != nil {
 				return err
@@ -131,7 +140,12 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 		if at.keys && !r.opts.Keys && i == at.first { // a key that was listed and then deleted is a change too
 			next = min(next, at.changesFrom)
 		}
-		ps.next, ps.autoReset = next, index < 0
+		ps.next, ps.autoReset = next, index < 0 || next == 0 && ps.mayHaveBeenSkipped()
+	}
+	if at == nil && r.opts.Query.HasKey && r.opts.Tail >= 0 {
+		if err := r.seekKeyTail(ctx); err != nil {
+			return err
+		}
 	}
 	if r.opts.Keys {
 		r.seekKeys(at)
@@ -237,6 +251,9 @@ func (r *Reader) endAtTime(ctx context.Context, until int64) error {
 	r.prefetchTimes(ctx, func(i int) (from, ts int64) { return r.parts[i].next, until })
 	for i := range r.parts {
 		ps := &r.parts[i]
+		if ps.skipped {
+			continue
+		}
 		first, _, ok, err := r.firstSince(ctx, ps, ps.next, until)
 		switch {
 		case err != nil:

@@ -26,7 +26,7 @@ type PageSink interface {
 func (r *Reader) ReadPage(ctx context.Context, to PageSink) error {
 	deadline := r.engine.Now().Add(r.opts.Wait)
 	for {
-		if complete, err := r.fillPage(ctx, to); complete || err != nil || r.Done() {
+		if complete, err := r.fillPage(ctx, to); complete || err != nil || r.Done() || r.Closed() {
 			return err
 		}
 		to.Idle()

@@ -85,6 +85,10 @@ type topicState struct {
 	topic  server.Topic
 	limits server.TopicLimits
 	filter *search.Filter
+
+	// The state of stream.go.
+	homes   []int32 // the partitions that the topic has mapped the key to, the oldest first
+	streams map[int32]*keyStream
 }
 
 // partitionState is the progress of a read in one partition.
@@ -107,6 +111,7 @@ type partitionState struct {
 	// passes it, it moves to the log start without an error. The first fetch clears it.
 	autoReset bool
 	reportGap bool // such a move is a Gap, because next came from a cursor
+	skipped   bool // it is offline, and a read by key does without it
 	exhausted bool // it had no records for the current page
 	delivered bool // at least one record
 
@@ -122,6 +127,9 @@ type partitionState struct {
 }
 
 func (ps *partitionState) done() bool {
+	if ps.skipped {
+		return true
+	}
 	if ps.reverse {
 		return ps.next <= ps.floor
 	}
@@ -268,7 +276,7 @@ func (r *Reader) Done() bool {
 func (r *Reader) Remaining() (n int64) {
 	for i := range r.parts {
 		switch ps := &r.parts[i]; {
-		case ps.exhausted, r.opts.Keys && i < r.turn: // the rest holds no record, or was written since
+		case ps.exhausted, ps.skipped, r.opts.Keys && i < r.turn: // the rest holds no record, or was written since
 		case ps.reverse:
 			n += max(ps.next-max(ps.floor, ps.offsets.LogStart), 0)
 		case !ps.done() && (r.opts.Keys && i == r.turn || r.mayLag(ps)): // the log may be longer than ps.offsets says

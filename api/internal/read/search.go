@@ -276,7 +276,7 @@ func (s *searchState) yield(ctx context.Context, worked time.Duration, now time.
 func (r *Reader) matches(ps *partitionState, rec *record.Record) bool {
 	s := r.search
 	s.Records++
-	if r.keys != nil && !r.keys.latest[rec.Offset] {
+	if r.keys != nil && !r.keys.latest[rec.Offset] || ps.streams != nil && ps.erased(rec.Offset) {
 		return false
 	}
 	found, err := ps.filter.Match(ps.partition, rec)

@@ -20,7 +20,9 @@ func (r *Reader) indexedKey() (key string, ok bool) {
 // searchKeyPartitionsFirst lets a key's history begin in the partitions that it had before the topic got more.
 func (r *Reader) searchKeyPartitionsFirst(ctx context.Context, ts *topicState) (err error) {
 	placed := server.KeyPlacement{Partitions: []int32{0}}
-	if b := r.engine.Broker; b.layouts != nil {
+	if b := r.engine.Broker; ts.homes != nil {
+		placed.Partitions = ts.homes
+	} else if b.layouts != nil {
 		placed, err = b.layouts.PlaceKey(ts.topic.Name, r.opts.Query.Key)
 	} else {
 		placed.Partitions[0], err = b.ChoosePartition(ctx, ts.topic, r.opts.Query.Key, "")

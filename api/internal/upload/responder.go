@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -161,7 +162,7 @@ func (r *responder) finish(bodyErr error) {
 	}
 	r.sum.warning = r.st.csvWarning
 	if r.sum.warning == "" && r.sum.failed == 0 && bodyErr == nil {
-		r.sum.warning = r.st.warning(r.sum.written)
+		r.sum.warning = cmp.Or(r.st.warning(r.sum.written), r.st.Request.HistoryWarning())
 	}
 	if r.sum.warning != "" && !r.st.Minimal { // a response of lines has no other place for it
 		name := response.WarningHeader

@@ -41,7 +41,7 @@ type Upload struct {
 // written, and 207 if some are. If none is, it sends nothing and returns the worstError.
 func (u *Upload) Respond(results []write.Result) error {
 	u.array = true
-	sum := summary{Upload: u}
+	sum := summary{Upload: u, warning: u.Request.HistoryWarning()}
 	for i := range results {
 		sum.add(&results[i], int64(i)+1)
 	}

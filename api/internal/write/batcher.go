@@ -234,6 +234,9 @@ func (b *Batcher) partition(number int32) *partitionBatch {
 func (b *Batcher) open(p *partitionBatch) {
 	p.op = &appendOp{partition: p.queue.partition}
 	p.builder.Reset(0, 0)
+	if b.req.EndsStreams() {
+		p.builder.AddAttributes(record.MarkStream)
+	}
 	b.order = append(b.order, p)
 }
 
@@ -290,7 +293,7 @@ func advance(cond *partition.Conditions, records int64) {
 // sendRecord begins the append of one record. a has only its idempotency fields, if any.
 func (b *Batcher) sendRecord(p *partitionBatch, op *appendOp, rec *recordjson.Record, a partition.RecordAppend) {
 	a.Key, a.Value, a.Headers, a.Timestamp = rec.Key, rec.Value, rec.Headers, SingleTimestamp(rec)
-	a.Acks, a.Cond = b.req.Acks, b.cond
+	a.Acks, a.Cond, a.Stream = b.req.Acks, b.cond, b.req.EndsStreams()
 	if b.streaming { // a retry may need the bytes when the stream's buffer holds later lines
 		a.Key, a.Value, a.Headers = bytes.Clone(a.Key), bytes.Clone(a.Value), slices.Clone(a.Headers)
 		for i := range a.Headers {

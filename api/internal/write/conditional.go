@@ -24,7 +24,7 @@ const ExpectKeyParam = "expect_key_offset"
 // A conditional append waits this long for its node and the leaders to agree on the topic's partitions.
 const layoutTries, layoutPause = 40, 25 * time.Millisecond
 
-// ExpectsKey reports whether the request has ExpectKeyParam, or a header that SetMatch has accepted.
+// ExpectsKey reports whether the request has ExpectKeyParam, a header that SetMatch has accepted, or closes a stream.
 func (r *Request) ExpectsKey() bool { return r.Cond.Key.Check != partition.KeyAny }
 
 // SetMatch makes an append depend on If-Match, or on If-None-Match: * if match is nil.
@@ -42,7 +42,12 @@ func (r *Request) SetMatch(match *IfMatch) error {
 }
 
 // KeyCondition returns the parameter or header that has the request's condition on a key.
-func (r *Request) KeyCondition() string { return r.Match.name() }
+func (r *Request) KeyCondition() string {
+	if r.Cond.Key.Check == partition.KeyOpen {
+		return CloseParam
+	}
+	return r.Match.name()
+}
 
 func (m *IfMatch) name() string {
 	switch {
@@ -62,6 +67,15 @@ func (w *Writer) AppendToKey(ctx context.Context, s *Single, match *IfMatch) (a 
 		return a, server.ErrKeysNotUpgraded
 	case match != nil:
 		return w.appendIfMatch(ctx, s, match)
+	case s.Cond.Key.Check == partition.KeyOpen: // it goes where a write without a condition does
+		if s.Partition == server.AnyPartition {
+			placed, err := w.Broker.keys.PlaceKey(s.Topic, s.Key)
+			if err != nil {
+				return a, err
+			}
+			s.Partition = placed.Partitions[len(placed.Partitions)-1]
+		}
+		return w.send(ctx, s)
 	}
 	a, err = w.appendAtOffset(ctx, s)
 	return a, ExplainKeyCondition(err, s.Cond.Key, nil)
@@ -281,7 +295,7 @@ func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
 	case first:
 		*s = Single{Topic: r.Topic.Name, Partition: number, Account: r.Account, AsOf: r.AsOf, History: &r.Limits.Takeovers, RecordAppend: partition.RecordAppend{
 			Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec),
-			Acks: r.Acks, Cond: r.Cond, Producer: r.Producer, IdempotencyKey: r.IdempotencyKey, Owner: r.Owner,
+			Acks: r.Acks, Cond: r.Cond, Producer: r.Producer, IdempotencyKey: r.IdempotencyKey, Owner: r.Owner, Stream: r.EndsStreams(),
 		}}
 		b.size = s.Size()
 	case !bytes.Equal(rec.Key, s.Key):
@@ -325,6 +339,9 @@ func (r *Request) KeyBatchTooLarge() error {
 
 // AppendKeyBatch writes a batch that is not empty, and returns the final results. They have the same error.
 func (w *Writer) AppendKeyBatch(ctx context.Context, b *KeyBatch) []Result {
+	if b.req.Close {
+		closeStream(&b.single.RecordAppend)
+	}
 	appendTime, now := b.req.Limits.LogAppendTime, w.Now().UnixMilli()
 	ownTime := b.records[0].ownTime && !appendTime // the leader reports only the first record's time
 	for i := range b.single.Next {

@@ -72,7 +72,7 @@ func (r *Request) SplitBatches(body []byte) ([]partition.BatchAppend, error) {
 		if h.Transactional() || h.Control() {
 			return nil, server.ErrTransactional
 		}
-		if partition.Marked(&h) {
+		if partition.Marked(&h) || h.Attributes&record.MarkStream != 0 {
 			if batch, h, err = withoutIdempotency(batch, topic.MaxDecompressed); err != nil {
 				return nil, where(len(appends), err)
 			}
@@ -93,7 +93,7 @@ func (r *Request) SplitBatches(body []byte) ([]partition.BatchAppend, error) {
 }
 
 // withoutIdempotency rebuilds a valid batch that was read from a log, without the attribute
-// bits and headers by which that log deduplicates. A client must not be able to store those.
+// bits and headers by which that log deduplicates or ends streams. A client must not be able to store those.
 func withoutIdempotency(batch []byte, maxDecompressed int) ([]byte, record.Header, error) {
 	return rebuild(batch, maxDecompressed, func(h *record.Header, rec *record.Record) error {
 		partition.HideIdempotency(h, rec)

@@ -67,6 +67,7 @@ type ownerAware interface {
 type keyStreams interface {
 	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 	AllowExpiry(ctx context.Context, id server.TopicID) error
+	AllowStreams(ctx context.Context, id server.TopicID) error
 }
 
 type uploadPlanner interface {
@@ -107,6 +108,7 @@ type Request struct {
 	Producer  *partition.ProducerSeq
 	Delay     recordjson.Delay // of the records that have none
 	TTL       recordjson.TTL
+	Close     bool // the last record closes its key's stream
 	Now       func() time.Time
 	// ClusterTime is the clock from which TTL counts.
 	ClusterTime func() time.Time
@@ -146,6 +148,8 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, r.Partition)
 	case r.Limits.Compacted && rec.Key == nil:
 		return problem.InvalidField("key", "is required because topic %s is compacted", r.Topic.Name)
+	case r.EndsStreams() && rec.Key == nil:
+		return problem.InvalidField("key", "is required with ttl and close, which apply to the records of a key")
 	case rec.Decoded:
 		return problem.InvalidField("schema_id", "the value was decoded: add schema=latest to encode it, or remove this field to store JSON")
 	}
@@ -154,7 +158,10 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 			return err
 		}
 	}
-	if r.TTL != 0 && rec.Value != nil {
+	if r.EndsStreams() {
+		rec.Headers = partition.StreamHeaders(rec.Headers)
+	}
+	if r.TTL != 0 && (rec.Value != nil || r.EndsStreams()) {
 		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, rec.Key, rec.Value, r.ClusterTime)
 	}
 	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}

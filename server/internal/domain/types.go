@@ -236,8 +236,13 @@ func LogID(topic TopicID, p int32) plog.ID { return plog.ID{Topic: topic, Partit
 // MaxReadBytes limits the batches of one read.
 const MaxReadBytes = 64 << 20
 
-// CheckGrowth rejects added partitions that would hide the values of a compacted topic.
+// CheckGrowth rejects added partitions that would hide the values of a compacted topic, or split streams that end.
 func (l TopicLimits) CheckGrowth(topic string, g Growth) error {
+	if l.Ends && !l.Compacted && !g.Force {
+		return fmt.Errorf("%w: the topic has streams that are closed or expire, and with more partitions a write without a condition "+
+			"would start a second stream for its key; use force to add them anyway: chronik topic alter %s --partitions %d --force",
+			ErrInvalidPartitions, topic, g.Total)
+	}
 	if !l.Compacted || g.Force || g.ForceUnlessAddressed && !l.Addressed {
 		return nil
 	}

@@ -125,13 +125,13 @@ func (x *Index) buildFile(ctx context.Context, r run, remote bool) error {
 		return errNoRoom
 	}
 	c := collection{span: span{r.from, r.from}, entries: make([]entry, 0, entries)}
-	if err := x.collect(ctx, &c, r.to, int(entries), buildBytes); err != nil {
+	if err := x.collect(ctx, &c, r.to, int(x.set.buildEntries()), buildBytes); err != nil {
 		return err
 	}
 	if r.file != nil { // the run may begin below the log start, or in tiered storage
 		x.narrow(r)
 	}
-	return x.write(c.span, c.expiring, revision, func(w *fileWriter) error {
+	return x.write(c.span, c.contents, revision, func(w *fileWriter) error {
 		for _, e := range sortByHash(c.entries) {
 			w.add(e)
 		}
@@ -157,7 +157,7 @@ func (x *Index) narrow(r run) {
 }
 
 // write creates and installs a file. revision is that of the log before the entries were read.
-func (x *Index) write(s span, expiring bool, revision plog.Revision, fill func(*fileWriter) error) error {
+func (x *Index) write(s span, has contents, revision plog.Revision, fill func(*fileWriter) error) error {
 	o, err := x.originOf(s)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (x *Index) write(s span, expiring bool, revision plog.Revision, fill func(*
 	if o.Compaction != 0 && x.log.Revision().Rewrites != revision.Rewrites {
 		o.Compaction++ // the entries may be from before and after a compaction, so the file is outdated at once
 	}
-	f := &file{footer: footer{Version: fileVersion, ID: rand.Uint64(), From: s.from, To: s.to, Expiring: expiring, Origin: o}}
+	f := &file{footer: footer{Version: fileVersion, ID: rand.Uint64(), From: s.from, To: s.to, Contents: has, Origin: o}}
 	f.name = path.Join(x.dir, fmt.Sprintf("%020d-%016x.keys", f.From, f.ID))
 	w := fileWriter{file: f}
 	out, err := x.create(f.name)

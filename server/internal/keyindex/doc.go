@@ -7,7 +7,7 @@
 // # Invariants
 //
 //   - An entry is only a hint. A lookup reads the record from the log, and compares its key (fetch.go).
-//   - A file has an entry for every record of its range. Compaction and retention only remove records, so they keep
+//   - A file has an entry for every record and erasure marker of its range. Rewrites only remove records, so they keep
 //     that true. After a restart or a truncation, a file is used only if its origin matches the log.
 //   - Offsets without a file are a gap, which is indexed or else scanned. So any file can be dropped at any time, and
 //     none is synced.

@@ -1,6 +1,7 @@
 package keyindex
 
 import (
+	"cmp"
 	"context"
 	"hash/crc32"
 	"math"
@@ -66,14 +67,18 @@ func (s span) within(t span) span { return span{max(s.from, t.from), min(s.to, t
 type collection struct {
 	span
 	entries  []entry
-	expiring bool // a record has an expiry time
+	contents contents
 }
 
 // collect extends c up to an offset. It stops earlier at maxEntries, or after about maxBytes.
 func (x *Index) collect(ctx context.Context, c *collection, to int64, maxEntries, maxBytes int) error {
 	var rec record.Record
-	return x.scan(ctx, span{c.to, to}, false, func(batch []byte, h *record.Header, r *record.Reader) bool {
+	var bad error
+	err := x.scan(ctx, span{c.to, to}, false, func(batch []byte, h *record.Header, r *record.Reader) bool {
 		headerSum, wanted := checksum(0, batch[:record.HeaderLen]), span{c.to, to}
+		if h.Control() && wanted.has(h.BaseOffset) {
+			bad = x.collectMarker(c, batch, h.BaseOffset)
+		}
 		for rest := r.Rest(); !h.Control() && r.Next(&rec); rest = r.Rest() {
 			if rec.Key == nil || !wanted.has(rec.Offset) {
 				continue
@@ -87,11 +92,14 @@ func (x *Index) collect(ctx context.Context, c *collection, to int64, maxEntries
 				e.position = positionOf(len(batch)-len(rest), headerSum, rest[:len(rest)-len(r.Rest())])
 			}
 			c.entries = append(c.entries, e)
-			c.expiring = c.expiring || partition.ExpiryOf(&rec) != partition.Never
+			if partition.ExpiryOf(&rec) != partition.Never {
+				c.contents |= hasExpiries
+			}
 		}
 		c.to, maxBytes = min(h.NextOffset(), to), maxBytes-len(batch)
-		return maxBytes > 0
+		return maxBytes > 0 && len(c.entries) < maxEntries && bad == nil
 	})
+	return cmp.Or(err, bad)
 }
 
 type scanBuffer [scanBytes + segment.IndexBytes]byte

@@ -44,7 +44,7 @@ func (l *lookup) fetch(ctx context.Context, h hit, ahead int) (found bool, err e
 	}
 	l.reader.SkipTo(h.offset)
 	for !l.decoded || l.record.Offset < h.offset {
-		l.decoded = !l.header.Control() && l.reader.Next(&l.record)
+		l.decoded = l.reader.Next(&l.record)
 		if !l.decoded {
 			return false, l.reader.Err()
 		}

@@ -31,9 +31,17 @@ type footer struct {
 	ID       uint64 // random
 	From, To int64
 	Entries  int64
-	Expiring bool
+	Contents contents
 	Origin   origin
 }
+
+// contents are the rare kinds of records that a range of offsets has.
+type contents uint8
+
+const (
+	hasExpiries contents = 1 << iota
+	hasErasures
+)
 
 // origin identifies the records that a file was built from.
 type origin struct {

@@ -201,7 +201,7 @@ func (x *Index) dropUnreadable(f *file, cause error) {
 // SkipPermanent returns the first offset, from the given one on, whose record may have an expiry time.
 func (x *Index) SkipPermanent(offset int64) int64 {
 	l := x.list()
-	for r := l.at(offset); r.file != nil && !r.file.Expiring; r = l.at(offset) {
+	for r := l.at(offset); r.file != nil && r.file.Contents&hasExpiries == 0; r = l.at(offset) {
 		offset = r.to
 	}
 	return offset

@@ -20,13 +20,40 @@ type LastQuery struct {
 	Hidden func(*record.Header) bool
 	// GapTimeout, unless 0, limits the time for the records that are not indexed.
 	GapTimeout time.Duration
+	// Erasures applies the erasure markers after each key's last record.
+	Erasures bool
 }
 
 // Last returns a result for each key. A compaction during the call may make it miss a record.
 func (x *Index) Last(ctx context.Context, q LastQuery) ([]partition.LastRecord, error) {
-	s := lastSearch{lookup: x.newLookup(true), keys: q.Keys, hidden: q.Hidden, found: make([]partition.LastRecord, len(q.Keys)), missing: len(q.Keys)}
-	for i := range s.found {
-		s.found[i].Offset = partition.NoOffset
+	found, err := x.search(ctx, q, false)
+	if err != nil || !q.Erasures {
+		return found, err
+	}
+	q.From = q.To
+	for i := range found {
+		if found[i].Offset != partition.NoOffset {
+			q.From = min(q.From, found[i].Offset)
+		}
+	}
+	markers, err := x.LastErasures(ctx, q)
+	for i := range markers {
+		if markers[i].Offset > found[i].Offset {
+			found[i] = partition.NoRecord()
+		}
+	}
+	return found, err
+}
+
+// LastErasures is like Last for the erasure markers of the keys. Its results have only an offset.
+func (x *Index) LastErasures(ctx context.Context, q LastQuery) ([]partition.LastRecord, error) {
+	return x.search(ctx, q, true)
+}
+
+func (x *Index) search(ctx context.Context, q LastQuery, markers bool) ([]partition.LastRecord, error) {
+	s := lastSearch{
+		lookup: x.newLookup(!markers), keys: q.Keys, hidden: q.Hidden, markers: markers,
+		found: slices.Repeat([]partition.LastRecord{partition.NoRecord()}, len(q.Keys)), missing: len(q.Keys),
 	}
 	var err error
 	for rest := (span{max(q.From, s.bounds.Start), q.To}); err == nil && rest.len() > 0 && s.missing > 0; {
@@ -57,8 +84,25 @@ type lastSearch struct {
 	*lookup
 	keys    [][]byte
 	hidden  func(*record.Header) bool
+	markers bool // it looks for erasure markers instead of records
 	found   []partition.LastRecord
 	missing int
+}
+
+func (s *lastSearch) hashOf(key int) uint32 {
+	if s.markers {
+		return s.x.set.markerHash(record.HashKey(s.keys[key]))
+	}
+	return s.x.set.hash(s.keys[key])
+}
+
+// noteMarker sets the result of a key if a control record is its erasure marker.
+func (s *lastSearch) noteMarker(key int, marker *record.Record) bool {
+	erases := marker.Offset > s.found[key].Offset && record.Erases(marker, s.keys[key])
+	if erases {
+		s.set(key, &record.Header{}, &record.Record{Offset: marker.Offset})
+	}
+	return erases
 }
 
 func (s *lastSearch) skips(h *record.Header) bool {
@@ -72,6 +116,9 @@ type candidate struct {
 }
 
 func (s *lastSearch) searchRun(ctx context.Context, r run, in span) error {
+	if s.markers && r.file != nil && r.file.Contents&hasErasures == 0 {
+		return nil
+	}
 	open := make([]candidate, 0, 1)
 	for i := range s.found {
 		if s.found[i].Offset == partition.NoOffset {
@@ -81,7 +128,7 @@ func (s *lastSearch) searchRun(ctx context.Context, r run, in span) error {
 	for len(open) > 0 {
 		next := open[:0]
 		for _, c := range open {
-			if _, err := s.find(ctx, r, s.x.set.hash(s.keys[c.key]), span{in.from, c.offset}, true); err != nil {
+			if _, err := s.find(ctx, r, s.hashOf(c.key), span{in.from, c.offset}, true); err != nil {
 				return err
 			}
 			if n := len(s.hits); n > 0 {
@@ -94,6 +141,10 @@ func (s *lastSearch) searchRun(ctx context.Context, r run, in span) error {
 			switch found, err := s.fetch(ctx, c.hit, 0); {
 			case err != nil:
 				return err
+			case s.markers:
+				if found && s.header.Control() && s.noteMarker(c.key, &s.record) {
+					continue
+				}
 			case s.skips(&s.header):
 				c.offset = min(c.offset, s.header.BaseOffset)
 			case found && s.hasKey(s.keys[c.key]):
@@ -125,7 +176,12 @@ func (s *lastSearch) scanBackward(ctx context.Context, gap span) (err error) {
 	for size := int64(1 << 10); err == nil && gap.len() > 0 && s.missing > 0; size = min(2*size, gap.len()) {
 		step := gap.within(span{gap.to - size, gap.to})
 		err = s.x.scan(ctx, step, true, func(_ []byte, h *record.Header, r *record.Reader) bool {
-			for skip := s.skips(h); !skip && r.Next(&rec); {
+			if s.markers && h.Control() && step.has(h.BaseOffset) && r.Next(&rec) {
+				for i := range s.keys {
+					s.noteMarker(i, &rec)
+				}
+			}
+			for skip := s.markers || s.skips(h); !skip && r.Next(&rec); {
 				for _, i := range indexes[string(rec.Key)] {
 					if rec.Key != nil && step.has(rec.Offset) && rec.Offset > s.found[i].Offset {
 						s.set(i, h, &rec)

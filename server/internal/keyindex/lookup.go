@@ -100,5 +100,5 @@ func (l *lookup) fill(ctx context.Context, gap run) bool {
 
 // hasKey reports whether the fetched record has a key.
 func (l *lookup) hasKey(key []byte) bool {
-	return l.record.Key != nil && (bytes.Equal(l.record.Key, key) || l.x.set.o.TrustHashes)
+	return !l.header.Control() && l.record.Key != nil && (bytes.Equal(l.record.Key, key) || l.x.set.o.TrustHashes)
 }

@@ -49,13 +49,13 @@ func (x *Index) mergeOnce(ctx context.Context) bool {
 	}
 	s := span{max(runs[0].from, start), runs[len(runs)-1].to}
 	var size int64
-	expiring := false
+	var has contents
 	for _, r := range runs {
-		size, expiring = size+r.file.size, expiring || r.file.Expiring
+		size, has = size+r.file.size, has|r.file.Contents
 	}
 	err := errNoRoom
 	if x.set.hasRoom(size, false, true) {
-		err = x.write(s, expiring, revision, func(w *fileWriter) error {
+		err = x.write(s, has, revision, func(w *fileWriter) error {
 			for all := x.merged(runs, s); ; {
 				entries, err := all()
 				if err := cmp.Or(err, w.err, ctx.Err()); err != nil || len(entries) == 0 {

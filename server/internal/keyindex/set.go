@@ -11,10 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/segment"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -207,7 +206,9 @@ func (s *Set) runRecords() int64 {
 	return min(max(s.share()/tailRuns/tailEntryBytes/max(s.tails.Load(), 1), least), int64(s.o.RunRecords))
 }
 
-func (s *Set) hash(key []byte) uint32 { return uint32(xxhash.Sum64(key) >> (64 - s.o.HashBits)) }
+func (s *Set) hash(key []byte) uint32 { return s.shorten(record.HashKey(key)) }
+
+func (s *Set) shorten(hash uint32) uint32 { return hash >> (32 - s.o.HashBits) }
 
 func (s *Set) warn(x *Index, err error) {
 	now, last := time.Now().UnixNano(), s.warned.Load()

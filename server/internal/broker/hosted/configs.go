@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -39,8 +40,11 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	if values.Compact || t.Internal {
 		values.KeyTTL = 0
 	}
+	if values.KeyTTL > 0 { // the first sweep stores these, so that they outlast the config
+		uses |= topicmeta.KeysErased | topicmeta.KeysEnd
+	}
 	return &TopicEntry{
-		KeyUses: uses, Times: new(timeCaches), restoredAt: history.Restored,
+		KeyUses: uses, KeyUsesSpread: new(atomic.Uint32), Times: new(timeCaches), restoredAt: history.Restored,
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), AutomaticReplication: !t.RFExplicit,
@@ -103,6 +107,7 @@ func logConfig(v *topicconfig.Values) plog.Config {
 		SegmentBytes: v.SegmentBytes, SegmentAge: v.SegmentAge, Delete: v.Delete, Retention: retention,
 		RetentionBytes: v.RetentionBytes, Compact: v.Compact, MinCompactionLag: v.MinCompactionLag,
 		MaxCompactionLag: v.MaxCompactionLag, DeleteRetention: v.DeleteRetention, MinDirtyRatio: math.Nextafter(v.MinCleanableRatio, 2),
+		LateAfter: v.KeyTTL / 2,
 	}
 }
 

@@ -62,8 +62,10 @@ type TopicEntry struct {
 	LayoutSince  time.Time         // when this process learned the current mapping
 	OnlyUploads  bool              // it was created after all nodes had agreed on manifests, so none writes line keys to it
 	KeyUses      topicmeta.KeyUses
-	Sticky       *stickyCounter
-	Times        *timeCaches
+	// KeyUsesSpread has the uses that all live nodes are known to have applied.
+	KeyUsesSpread *atomic.Uint32
+	Sticky        *stickyCounter
+	Times         *timeCaches
 
 	restoredAt int64 // see plog.Config
 }

@@ -37,30 +37,62 @@ func (e *TopicEntry) indexesKeys() bool {
 
 // expiresKeys includes every topic in which a request can see a key expire, because any producer can set the header.
 func (e *TopicEntry) expiresKeys() bool {
-	return e.indexesKeys() && e.Values.Compact && e.Values.Mirror == "" && e.Limits.ReadOnly == nil && !e.Topic.Internal
+	return e.indexesKeys() && (e.Values.Compact || e.Limits.Ends) && e.Values.Mirror == "" && e.Limits.ReadOnly == nil && !e.Topic.Internal
 }
 
 // sweep deletes the expired keys of a partition during one leader epoch.
 type sweep struct {
 	*keyexpiry.Sweeper
-	epoch        int32
+	keyTask
+	of sweepTerms
+}
+
+// sweepTerms are what a Sweeper's progress depends on.
+type sweepTerms struct {
+	epoch   int32
+	compact bool
+	keyTTL  time.Duration
+}
+
+// keyTask is the state of a replica's sweeps or purges.
+type keyTask struct {
 	round        int         // of keyLoop, in which it was last needed
-	running      atomic.Bool // a goroutine owns the Sweeper and failingSince
+	running      atomic.Bool // a goroutine owns the task
 	failingSince time.Time
 }
 
-// keyLoop keeps the key indexes and the sweeps in step with the metadata until Close.
+// note reports whether the result of a run deserves a warning.
+func (t *keyTask) note(now time.Time, err error) (warn bool) {
+	switch {
+	case err == nil || errors.Is(err, partition.ErrNotLeader):
+		t.failingSince = time.Time{}
+	case t.failingSince.IsZero():
+		t.failingSince = now
+	case now.Sub(t.failingSince) >= sweepWarnInterval:
+		t.failingSince = now
+		return true
+	}
+	return false
+}
+
+// keyLoop keeps the key indexes, the sweeps and the purges in step with the metadata until Close.
 func (h *Replicas) keyLoop() {
 	sweeps, slots, round := map[*replica.Replica]*sweep{}, make(chan struct{}, maxSweeps), 0
+	purges := newPurges(h)
 	retry.Every(h.ctx, cmp.Or(h.o.Tuning.KeyIndex.Interval, keyInterval), func() {
 		round++
 		h.eachIndexed(func(e *TopicEntry, r *replica.Replica, log *plog.Log) {
 			r.IndexKeys()
+			purges.visit(e, r, log, round)
 			if !e.expiresKeys() || r.TailKnown() != nil {
 				return
 			}
-			if epoch := r.Offsets().LeaderEpoch; sweeps[r] == nil || sweeps[r].epoch != epoch {
-				sweeps[r] = &sweep{Sweeper: keyexpiry.New(r), epoch: epoch}
+			cfg := r.Config()
+			if terms := (sweepTerms{r.Offsets().LeaderEpoch, cfg.Compact, cfg.KeyTTL}); sweeps[r] == nil || sweeps[r].of != terms {
+				sweeps[r] = &sweep{Sweeper: keyexpiry.NewForStreams(r, r), of: terms}
+				if cfg.Compact {
+					sweeps[r].Sweeper = keyexpiry.New(r)
+				}
 			}
 			s := sweeps[r]
 			s.round = round
@@ -70,6 +102,7 @@ func (h *Replicas) keyLoop() {
 			}
 		})
 		maps.DeleteFunc(sweeps, func(_ *replica.Replica, s *sweep) bool { return s.round != round })
+		maps.DeleteFunc(purges.of, func(_ *replica.Replica, p *purge) bool { return p.round != round })
 	})
 }
 
@@ -103,27 +136,36 @@ func (h *Replicas) eachIndexed(visit func(*TopicEntry, *replica.Replica, *plog.L
 func (h *Replicas) runSweep(e *TopicEntry, s *sweep, log *plog.Log, slots chan struct{}) {
 	defer s.running.Store(false)
 	var err error
-	for more := true; more && h.ctx.Err() == nil; {
+	if s.of.keyTTL > 0 {
+		err = h.noteStreams(e.Topic.ID, true)
+	}
+	for more := err == nil; more && h.ctx.Err() == nil; {
 		slots <- struct{}{}
 		more, err = s.Step(h.ctx, h.o.ClusterTime().UnixMilli(), log.Size())
 		<-slots
 	}
-	switch now := h.o.Now(); {
-	case err == nil || errors.Is(err, partition.ErrNotLeader):
-		s.failingSince = time.Time{}
-	case s.failingSince.IsZero():
-		s.failingSince = now
-	case now.Sub(s.failingSince) >= sweepWarnInterval:
-		s.failingSince = now
+	if s.note(h.o.Now(), err) {
 		h.o.Logger.Warn("expired keys have no tombstones yet", "topic", e.Topic.Name, "partition", log.ID().Partition, "error", err)
 	}
 }
 
-// noteExpiring implements replica.Options.OnExpiring.
-func (h *Replicas) noteExpiring(id domain.TopicID) error {
+// storeKeyUses implements replica.Options.OnExpiring and OnStreams.
+func (h *Replicas) storeKeyUses(id domain.TopicID, uses ...topicmeta.KeyUses) error {
 	ctx, cancel := context.WithTimeout(h.ctx, roleRequestTimeout)
 	defer cancel()
-	return h.topicMeta.StoreKeyUse(ctx, id, topicmeta.KeysExpire)
+	for _, use := range uses {
+		if err := h.topicMeta.StoreKeyUse(ctx, id, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *Replicas) noteStreams(id domain.TopicID, ends bool) error {
+	if ends {
+		return h.storeKeyUses(id, topicmeta.KeysErased, topicmeta.KeysEnd)
+	}
+	return h.storeKeyUses(id, topicmeta.KeysErased)
 }
 
 // deleteLog deletes a log, whose replica is closed, with its key index.

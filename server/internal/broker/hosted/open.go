@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -65,7 +66,8 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
 		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
 		Leased: h.nodes.Leased, OnDiscarded: func(records int64) { h.o.Metrics.Discarded.Add(float64(records)) },
-		OnExpiring: func() error { return h.noteExpiring(id.Topic) },
+		OnExpiring: func() error { return h.storeKeyUses(id.Topic, topicmeta.KeysExpire) },
+		OnStreams:  func(ends bool) error { return h.noteStreams(id.Topic, ends) },
 		Skippable:  func() []plog.Damage { return skippable(p, log) },
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,

@@ -1,10 +1,11 @@
-// Package keyexpiry writes the tombstones of expired keys.
+// Package keyexpiry writes the tombstones of expired values, and the erasure markers of expired streams.
 //
 // An expiry time is a header of its record, so the log is the only stored state. A leader reads the log once, and
 // remembers only the earliest pending time of each block of records. It reads a block again when that time has come.
 package keyexpiry
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -32,13 +33,21 @@ type Leader interface {
 	Expire(ctx context.Context, key []byte, offset, expiry int64) error
 }
 
+// Streams is the leader of a partition without compaction; *replica.Replica implements it.
+type Streams interface {
+	StreamExpiry(*partition.LastRecord) int64
+	// ExpireStreams stages markers for the keys whose last records have expired.
+	ExpireStreams(ctx context.Context, keys [][]byte) error
+}
+
 // Sweeper belongs to one leader epoch, in which a staged tombstone is never lost. It is not safe for concurrent use.
 // Its times are Unix milliseconds.
 type Sweeper struct {
-	leader Leader
-	next   int64 // the first offset that it has not read
-	blocks []block
-	due    int64 // the earliest of the blocks
+	leader  Leader
+	streams Streams // nil if values expire
+	next    int64   // the first offset that it has not read
+	blocks  []block
+	due     int64 // the earliest of the blocks
 }
 
 type block struct {
@@ -50,6 +59,11 @@ type block struct {
 
 // New returns a Sweeper that begins at the start of the log.
 func New(l Leader) *Sweeper { return &Sweeper{leader: l, due: partition.Never} }
+
+// NewForStreams is New for a partition whose whole histories expire.
+func NewForStreams(l Leader, streams Streams) *Sweeper {
+	return &Sweeper{leader: l, streams: streams, due: partition.Never}
+}
 
 // Due reports whether Step has work.
 func (s *Sweeper) Due(now int64) bool {
@@ -124,17 +138,44 @@ type expired struct {
 // sweep expires the keys in the first part of a block, and returns that part. It is empty after an error.
 func (s *Sweeper) sweep(ctx context.Context, in block, now int64) (block, error) {
 	b, records, err := s.read(ctx, in, now)
-	for i := 0; i < len(records) && err == nil; i++ {
-		r := records[i]
-		err = s.leader.Expire(ctx, []byte(r.key), r.offset, r.expiry)
-		if errors.Is(err, partition.ErrKeyInTransaction) { // the newer value may yet be aborted
-			b.pending, b.due, err = min(b.pending, r.expiry), min(b.due, now+retryMs), nil
+	for len(records) > 0 && err == nil {
+		var part []expired
+		part, err = s.expireFirst(ctx, records)
+		if errors.Is(err, partition.ErrKeyInTransaction) { // the newer record may yet be aborted
+			for _, r := range part {
+				b.pending = min(b.pending, r.expiry)
+			}
+			b.due, err = min(b.due, now+retryMs), nil
 		}
+		records = records[len(part):]
 	}
 	if err != nil {
 		return emptyBlock(in.from), err
 	}
 	return b, nil
+}
+
+// expireFirst handles the first of the records, or all of them if they can share markers, and returns those.
+func (s *Sweeper) expireFirst(ctx context.Context, records []expired) ([]expired, error) {
+	if r := records[0]; s.streams == nil {
+		return records[:1], s.leader.Expire(ctx, []byte(r.key), r.offset, r.expiry)
+	}
+	keys := make([][]byte, len(records))
+	for i, r := range records {
+		keys[i] = []byte(r.key)
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return records, s.streams.ExpireStreams(ctx, slices.CompactFunc(keys, bytes.Equal))
+}
+
+func (s *Sweeper) expiryOf(h *record.Header, rec *record.Record) int64 {
+	switch {
+	case s.streams != nil:
+		return s.streams.StreamExpiry(new(partition.LastRecordOf(h, rec)))
+	case rec.Value == nil:
+		return partition.Never
+	}
+	return partition.ExpiryOf(rec)
 }
 
 // read returns the first part of a block, and its expired records except those that it shows to be replaced.
@@ -156,8 +197,8 @@ func (s *Sweeper) read(ctx context.Context, in block, now int64) (b block, recor
 			if _, ok := replacedBy[string(rec.Key)]; ok && rec.Key != nil && !h.Transactional() {
 				replacedBy[string(rec.Key)] = rec.Offset
 			}
-			switch expiry := partition.ExpiryOf(&rec); {
-			case rec.Key == nil || rec.Value == nil || rec.Offset < in.from || expiry < in.pending:
+			switch expiry := s.expiryOf(&h, &rec); {
+			case rec.Key == nil || rec.Offset < in.from || expiry < in.pending:
 			case expiry > now:
 				b.pending, b.due = min(b.pending, expiry), min(b.due, expiry)
 			default:

@@ -49,6 +49,9 @@ func (l *Log) AwaitIndex(ctx context.Context, index uint64) error {
 	return l.awaitCache(ctx, min(index, l.applied.Load()))
 }
 
+// AppliedIndex is the index of the last change that this node has applied.
+func (l *Log) AppliedIndex() uint64 { return l.applied.Load() }
+
 // AwaitApplied waits until the cache reflects every change that this node has applied.
 func (l *Log) AwaitApplied(ctx context.Context) error { return l.awaitCache(ctx, l.applied.Load()) }
 
