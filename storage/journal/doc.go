@@ -35,8 +35,8 @@
 //
 // # Concurrency
 //
-// Only one goroutine, the committer, calls Write, Begin and End. Other goroutines may call
-// Release and Prepare. storage/plog/FORMAT.md describes the byte formats.
+// Only one goroutine, the committer, calls Write, Begin, End and EndMarkedLife. Other goroutines may call
+// Release, Prepare, BeginWipe and WipeSpares. storage/plog/FORMAT.md describes the byte formats.
 package journal
 
 import "errors"

@@ -99,6 +99,9 @@ type file struct {
 	name  string // path
 	f     vfs.File
 	bytes int64 // size on disk, a multiple of PageBytes
+	// The file has only zeros from used on, apart from the current life. A wipe has marked the bytes from wipeFrom to
+	// used, unless wipeFrom is 0.
+	used, wipeFrom int64
 
 	// Of the present life; zero for a spare.
 	seq        uint64
@@ -129,11 +132,15 @@ func (f *file) zero(ctx context.Context, noSync bool, pace Pace) error {
 	if err := f.f.Preallocate(f.bytes); err != nil {
 		return err
 	}
+	return f.zeroRange(ctx, 0, f.bytes, noSync, pace)
+}
+
+// zeroRange durably writes zeros to the pages from at to the position to.
+func (f *file) zeroRange(ctx context.Context, at, to int64, noSync bool, pace Pace) error {
 	vfs.BypassCache(f.f)
 	chunk := vfs.AlignedBuffer(int(min(f.bytes, zeroBytes)))
-	var at int64
 	fill := func(bytes int64) error {
-		for end := min(at+max(bytes&^(PageBytes-1), PageBytes), f.bytes); at < end; {
+		for end := min(at+max(bytes&^(PageBytes-1), PageBytes), to); at < end; {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -148,7 +155,7 @@ func (f *file) zero(ctx context.Context, noSync bool, pace Pace) error {
 		}
 		return vfs.SyncFailed(f.name, f.f.Sync())
 	}
-	for at < f.bytes {
+	for at < to {
 		if err := pace(fill); err != nil {
 			return err
 		}

@@ -71,14 +71,18 @@ type Journal struct {
 	mayOverlap  bool // see AllowOverlap
 
 	mu      sync.Mutex // guards what follows; Write's goroutine reads them without
-	cur     *file      // nil until the first Write
+	cur     *file      // nil until the first Write, and after EndMarkedLife
 	lsn     uint64     // of the next frame
 	seq     uint64     // of the next life
 	cycle   uint64     // of the last Write or Begin
 	live    []*file    // the chain, oldest first; the last may be cur
 	spares  []*file
+	next    *file  // the spare that is about to become cur
 	names   uint64 // number of the next new file
 	pending bool   // Prepare is making a spare
+	wipeSeq uint64 // of the first life after BeginWipe
+	// removeErr is set if a file with frames could not be removed. No wipe succeeds until the next Open finds the file.
+	removeErr error
 
 	bytes atomic.Int64 // of live files
 }
@@ -148,6 +152,11 @@ func (j *Journal) discard(f *file) {
 	err := errors.Join(f.f.Close(), j.opts.FS.Remove(f.name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		j.opts.Logger.Warn("journal file was not removed", "file", f.name, "error", err)
+		if f.used > 0 {
+			j.mu.Lock()
+			j.removeErr = fmt.Errorf("%s was not removed, so restart the node: %w", f.name, err)
+			j.mu.Unlock()
+		}
 	}
 }
 

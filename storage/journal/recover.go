@@ -113,6 +113,7 @@ func (j *Journal) list(start Start) ([]*file, error) {
 		}
 		j.names = max(j.names, n+1)
 		f := &file{name: path.Join(j.opts.Dir, info.Name), bytes: info.Size &^ (PageBytes - 1)}
+		f.used = f.bytes
 		if f.f, err = j.opts.FS.Open(f.name); err != nil {
 			return nil, fmt.Errorf("open the journal: %w", err)
 		}

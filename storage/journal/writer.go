@@ -115,11 +115,15 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 	}
 	need := size + PageBytes
 	j.mu.Lock()
-	i := slices.IndexFunc(j.spares, func(f *file) bool { return f.bytes >= need })
+	i := slices.IndexFunc(j.spares, func(f *file) bool { return f.bytes >= need && !f.marked() })
+	if i < 0 {
+		i = slices.IndexFunc(j.spares, func(f *file) bool { return f.bytes >= need })
+	}
 	var f *file
 	if i >= 0 {
 		f = j.spares[i]
 		j.spares = slices.Delete(j.spares, i, i+1)
+		j.next = f
 	}
 	j.mu.Unlock()
 	if f == nil {
@@ -137,10 +141,10 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 	f.firstLSN, f.firstCycle, f.nextLSN, f.overlaps = j.lsn, cycle, 0, h.Overlaps
 	j.mu.Lock()
 	if j.cur != nil {
-		j.cur.nextLSN = j.lsn
+		j.endLife()
 	}
 	j.live = append(j.live, f)
-	j.cur = f
+	j.cur, j.next = f, nil
 	j.seq++
 	j.mu.Unlock()
 	j.bytes.Add(f.bytes)

@@ -43,6 +43,8 @@ type checkpoint struct {
 	Clock int64  // the store's own time at the checkpoint, in Unix milliseconds; see the type clock
 	Start journal.Start
 	Logs  []logEntry
+	// WipeDue means that files may have removed records. It is stored negated, so it is set in checkpoints of 0.5.0.
+	WipeDue bool
 }
 
 // logEntry describes the part of a log that is durable in segments.
@@ -166,7 +168,7 @@ func (s *Store) capture() (c checkpoint, minLSN uint64) {
 			}
 		}
 	}
-	c.Files = s.lastFileNumber.Load()
+	c.Files, c.WipeDue = s.lastFileNumber.Load(), s.wipes.due()
 	return c, minLSN
 }
 
@@ -303,6 +305,9 @@ func (c *checkpoint) encode() []byte {
 	if c.Start.Begun {
 		b[12] = 1
 	}
+	if !c.WipeDue {
+		b[13] = 1
+	}
 	for i, v := range []uint64{
 		c.Seq, c.LSN, c.Files, uint64(c.Clock), c.Start.Seq, c.Start.LSN, c.Start.Cycle,
 	} {
@@ -350,7 +355,7 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	}
 	v := func(i int) uint64 { return binary.LittleEndian.Uint64(b[16+8*i:]) }
 	c = checkpoint{
-		Store: store, Seq: v(0), LSN: v(1), Files: v(2), Clock: int64(v(3)),
+		Store: store, Seq: v(0), LSN: v(1), Files: v(2), Clock: int64(v(3)), WipeDue: b[13] == 0,
 		Start: journal.Start{Seq: v(4), Begun: b[12] == 1, LSN: v(5), Cycle: v(6)},
 	}
 	length, count := v(7), int(binary.LittleEndian.Uint32(b[80:]))

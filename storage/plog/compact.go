@@ -428,6 +428,7 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	}
 	l.notePurged(w.purged) // raise PurgedOffset before readers can see the new segment
 	l.rewrites++
+	l.s.wipes.removals.Add(1)
 	if w.spared {
 		l.sparedSeg = seg.Number
 	}

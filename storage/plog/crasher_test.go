@@ -378,6 +378,7 @@ func (c *crasher) retain() {
 		}
 	}
 	c.unlessFull(c.s.Maintain(context.Background()))
+	c.unlessFull(c.s.Wipe(context.Background()))
 	for _, m := range c.logs {
 		if m.l == nil {
 			continue

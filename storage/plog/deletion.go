@@ -26,6 +26,7 @@ type deletions struct {
 
 	mu    sync.Mutex
 	files []deletedFile
+	added int   // counts all files so far
 	bytes int64 // of files
 	step  int64 // bytes per deletionPause; it falls only when files is empty
 }
@@ -39,12 +40,20 @@ type deletedFile struct {
 func (d *deletions) add(f deletedFile) {
 	d.mu.Lock()
 	d.files, d.bytes = append(d.files, f), d.bytes+f.bytes
+	d.added++
 	d.step = max(d.step, minDeletionStep, d.bytes/int64(deletionTime/deletionPause))
 	d.mu.Unlock()
 	select {
 	case d.wake <- struct{}{}:
 	default:
 	}
+}
+
+// count returns how many files were ever added, and how many of them are gone.
+func (d *deletions) count() (added, gone int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.added, d.added - len(d.files)
 }
 
 // first returns the oldest file, the step, and the bytes of all files. The step is 0 if there is no file.

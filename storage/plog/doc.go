@@ -26,7 +26,7 @@
 // segments, and where its journal replay starts. After a checkpoint, the writer recycles the journal
 // files that no log needs and removes obsolete files. Retention, compaction and scrubbing run
 // concurrently (maintain.go). They measure ages with the store's own clock (clock.go). Large writes (writeback.go)
-// and deletions (deletion.go) reach the disk in steps.
+// and deletions (deletion.go) reach the disk in steps. A wipe removes the last copies of removed records (wipe.go).
 //
 // # Invariants
 //

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// maintenance holds the locks of retention, compaction and scrubbing. The three run
+// maintenance holds the locks of retention, compaction, scrubbing and wiping. They run
 // concurrently, so that a long compaction cannot keep retention from freeing space.
 type maintenance struct {
-	retentionMu, compactionMu, scrubMu sync.Mutex // each is held while its task runs
+	retentionMu, compactionMu, scrubMu, wipeMu sync.Mutex // each is held while its task runs
 
 	throttleMu sync.Mutex // guards debt; held while throttle sleeps
 	debt       time.Duration
@@ -21,13 +21,14 @@ type maintenance struct {
 
 // lockAll waits for running maintenance tasks to finish, and blocks new ones until release is called.
 func (u *maintenance) lockAll() (release func()) {
-	for _, part := range []*sync.Mutex{&u.retentionMu, &u.compactionMu, &u.scrubMu} {
+	for _, part := range []*sync.Mutex{&u.retentionMu, &u.compactionMu, &u.scrubMu, &u.wipeMu} {
 		part.Lock()
 	}
 	return func() {
 		u.retentionMu.Unlock()
 		u.compactionMu.Unlock()
 		u.scrubMu.Unlock()
+		u.wipeMu.Unlock()
 	}
 }
 
@@ -39,7 +40,7 @@ func (s *Store) startMaintenance(ctx context.Context) {
 		s.requestSnapshots(ctx)
 		return s.retentionPass(ctx)
 	}
-	for _, pass := range []func(context.Context) error{retention, s.compactionPass, s.scrubPass} {
+	for _, pass := range []func(context.Context) error{retention, s.compactionPass, s.scrubPass, s.wipePass} {
 		s.wg.Go(func() { s.runPeriodically(ctx, pass) })
 	}
 }
@@ -60,10 +61,10 @@ func (s *Store) runPeriodically(ctx context.Context, pass func(context.Context) 
 }
 
 // Maintain runs one pass of all maintenance. It checks the free disk space, seals
-// segments by age, applies retention, compacts, and scrubs the segments that are due. An
+// segments by age, applies retention, compacts, scrubs the segments that are due, and wipes removed records. An
 // error in one log does not stop the others; the errors are joined.
 func (s *Store) Maintain(ctx context.Context) error {
-	return errors.Join(s.retentionPass(ctx), s.compactionPass(ctx), s.scrubPass(ctx))
+	return errors.Join(s.retentionPass(ctx), s.compactionPass(ctx), s.scrubPass(ctx), s.wipePass(ctx))
 }
 
 // retentionPass checks the free disk space, seals segments by age and applies retention.

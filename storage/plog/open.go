@@ -25,6 +25,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		writebackTurn:  make(chan struct{}, 1),
 		clock:          clock{wall: opts.Now, monotonic: opts.Monotonic},
 		journalStalled: make(chan struct{}),
+		wipes:          wipes{turn: newFileLock()},
 		deletions:      deletions{wake: make(chan struct{}, 1)},
 	}
 	if !opts.Manual {
@@ -89,6 +90,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	c, needsCheckpoint, err := s.loadCheckpoint()
 	if err != nil {
 		return err
+	}
+	if c.WipeDue {
+		s.wipes.removals.Add(1)
 	}
 	r := newRecovery(s, &c)
 	if err := r.list(); err != nil {

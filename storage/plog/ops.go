@@ -309,6 +309,9 @@ func (l *Log) remove() {
 		l.s.quarantine(logKey{l.id, l.incarnation})
 		l.segs, l.states = nil, nil
 	}
+	if l.end.Load() > 0 || l.gen > 0 {
+		l.s.wipes.removals.Add(1)
+	}
 	l.clear()
 	l.unusable = ErrDeleted
 	for _, ref := range l.states {

@@ -180,5 +180,8 @@ func splitStates(states []stateRef, offset int64) (below, above []stateRef) {
 func (s *Store) discard(name string) {
 	if err := s.opts.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.opts.Logger.Warn("file was not removed", "file", name, "error", err)
+		s.trashMu.Lock()
+		s.notRemoved = append(s.notRemoved, name)
+		s.trashMu.Unlock()
 	}
 }

@@ -102,6 +102,7 @@ type Store struct {
 	garbage      []string   // files that no log references any more
 	emptying     bool       // a checkpoint has taken the list of garbage files and is still deleting them
 	toQuarantine []logKey   // corrupt logs that were deleted or replaced
+	notRemoved   []string   // files whose removal has failed; the next wipe tries again
 
 	spaceMu        sync.Mutex // guards the fields below
 	lastSpaceCheck time.Duration
@@ -113,6 +114,7 @@ type Store struct {
 
 	maint     maintenance
 	deletions deletions
+	wipes     wipes
 
 	failMu sync.Mutex
 	failed error

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/segment"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -105,8 +106,16 @@ func (s *Store) writeInSteps(ranges []vfs.Range, stop func() bool) (done int, er
 // prepareSpare fills a new journal file with zeros. That takes long at the pace of live writes, so it runs beside
 // the background writer.
 func (s *Store) prepareSpare(ctx context.Context) {
+	err := s.journal.PrepareInSteps(ctx, s.journalPace())
+	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
+		s.fail(fmt.Errorf("background writer: %w", err))
+	}
+}
+
+// journalPace returns the pace at which a journal file is filled with zeros.
+func (s *Store) journalPace() journal.Pace {
 	p := s.newPacer(&s.journaledBytes) // a direct write takes only a page of the journal
-	err := s.journal.PrepareInSteps(ctx, func(fill func(int64) error) error {
+	return func(fill func(int64) error) error {
 		if !s.pacesWriteback() || s.diskFull.Load() {
 			return fill(unpacedStep)
 		}
@@ -114,9 +123,6 @@ func (s *Store) prepareSpare(ctx context.Context) {
 		// A late spare only makes syncs slower, so it does not justify a step of any size.
 		p.urgency = max(s.journal.FileBytes()/cmp.Or(s.journal.LiveBytes(), s.journal.FileBytes()), 1)
 		return p.step(func(room int64) (bool, error) { return true, fill(min(room, maxWritebackStep)) })
-	})
-	if err != nil && ctx.Err() == nil && !isDiskFull(err) {
-		s.fail(fmt.Errorf("background writer: %w", err))
 	}
 }
 
