@@ -98,9 +98,7 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if limits.Compacted {
 		out.Warnings = []string{"an erasure writes no tombstone, so consumers that keep a copy of the values still have this key"}
 	}
-	w.Header().Set("Location", out.URL)
-	response.WriteJSON(w, http.StatusAccepted, out)
-	return nil
+	return response.WriteJSONStatus(w, http.StatusAccepted, out.URL, out)
 }
 
 // describeErasure names the places that may still have the records of an erasure.
@@ -126,8 +124,7 @@ func (s *Server) describeErasure(w http.ResponseWriter, r *http.Request) error {
 		holders = append(holders, found...)
 	}
 	w.Header().Set("Cache-Control", cacheNever)
-	response.WriteJSON(w, http.StatusOK, s.erasureJSON(t, id, erasure, holders))
-	return nil
+	return response.WriteJSON(w, s.erasureJSON(t, id, erasure, holders))
 }
 
 func (s *Server) erasureTopic(r *http.Request) (server.Topic, error) {
