@@ -275,7 +275,9 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 		s.setLeader(u.W, r, p.Topic.Name, p.Partition)
 	}
 	if s.openSchemas(u.W, r, &p.Request) {
-		if err := p.ResolveEncoders(); err != nil {
+		// A retry may have been stored before its schema was deleted, so its lines get the error.
+		retried := !p.NewTopic() && (p.IdempotencyKey != "" || p.Producer != nil)
+		if err := p.ResolveEncoders(); err != nil && (!retried || problem.CodeOf(err) != problem.CodeSchemaNotFound) {
 			return err
 		}
 	}

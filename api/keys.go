@@ -220,17 +220,21 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	tombstone := recordjson.Record{Key: key, Timestamp: -1, Delay: query.delay}
-	to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Now: s.now, Encoding: query.encoding}
+	tombstone := recordjson.Record{Partition: server.AnyPartition, Key: key, Timestamp: -1, Delay: query.delay}
+	to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Partition: server.AnyPartition, Now: s.now, Encoding: query.encoding}
 	to.IdempotencyKey = replay.Key(r, r.Method, string(key))
 	if to.IdempotencyKey != "" && s.ext.owners != nil {
 		to.Owner = s.ext.owners.KeyOwner(userOf(middleware.Identity(w)))
 	}
 	if s.openSchemas(w, r, &to) {
-		if err := to.ApplySchemas(&tombstone); err != nil {
+		rejection := to.ApplySchemas(&tombstone)
+		stored, found, err := s.writer.FindRecord(r.Context(), &to, &tombstone, [16]byte{}, rejection)
+		if err != nil {
 			return err
 		}
-		key = tombstone.Key
+		if key = tombstone.Key; found {
+			key = stored
+		}
 	}
 	if tombstone.Delay.IsSet() {
 		if err := to.ApplyDelay(&tombstone); err != nil {

@@ -194,3 +194,57 @@ func TestSchemaWriteRetryAfterLatestHasMoved(t *testing.T) {
 		t.Errorf("%d records are stored, want 10", got)
 	}
 }
+
+// A conditional append stays in the partition that has its key, so its retry is looked for there.
+func TestConditionalRetryAfterASchemaChange(t *testing.T) {
+	parallel(t)
+	n := startSchemaCluster(t, NoSync()).Nodes[0]
+	create(t, n, `{"name":"t","partitions":2,"configs":{"cleanup.policy":"compact"}}`)
+	addVersion(t, n, "t-key", schema.Avro, `"int"`)
+	addVersion(t, n, "t-value", schema.Avro, saleAvro)
+	const query, first = "schema=latest&key_schema=latest", "expect_key_offset=-1&"
+	call(t, n, "PUT /v1/topics/t/keys/9?"+query, `{"id":1}`, jsonType).want(t, http.StatusCreated)
+	writes := [][4]string{
+		{"POST /v1/topics/t/records?key=1&" + first, jsonType, `{"id":1}`, "value"},
+		{"POST /v1/topics/t/records?key=2&", "If-None-Match: *", `{"id":1}`, "value"},
+		{"POST /v1/topics/t/batches?" + first, jsonType, `{"records":[{"key":"3","json":{"id":1}},{"key":"3","json":{"id":2}}]}`, "records[0]."},
+		{"POST /v1/topics/t/batches?" + first, sendsNDJSON, `{"key":"4","json":{"id":1}}` + "\n" + `{"key":"4","json":{"id":2}}`, "value"},
+		{"POST /v1/topics/t/batches?key=5&" + first, sendsText, `{"id":1}` + "\n" + `{"id":2}`, "value"},
+	}
+	send := func(i int, id string) answer {
+		return call(t, n, writes[i][0]+query, writes[i][2], writes[i][1], fmt.Sprint("Idempotency-Key: ", id, i), verbatim)
+	}
+	var want []string
+	for i := range writes {
+		want = append(want, strings.NewReplacer(`"duplicate":false`, `"duplicate":true`).Replace(string(send(i, "old").body)))
+	}
+	retry := func(after string) {
+		t.Helper()
+		for i := range writes {
+			if got := string(send(i, "old").want(t, http.StatusOK).body); got != want[i] && i != 4 { // The summary counts duplicates.
+				t.Errorf("after %s, %s: got %s, want %s", after, writes[i][0], got, want[i])
+			}
+		}
+	}
+	remove := func() {
+		t.Helper()
+		call(t, n, "DELETE /v1/topics/t/keys/9?key_schema=latest", "", "Idempotency-Key: remove").want(t, http.StatusNoContent)
+	}
+	remove()
+	addVersion(t, n, "t-key", schema.Avro, `"long"`)
+	retry("a new key schema")
+	remove()
+	addVersion(t, n, "t-value", schema.Avro, `{"type":"record","name":"Sale","namespace":"shop","fields":[]}`)
+	retry("a new value schema")
+	call(t, n, "POST /v1/topics/t/partitions", `{"count":16,"force":true}`, jsonType).want(t, http.StatusOK)
+	retry("more partitions")
+	for i, w := range writes {
+		var p struct{ Code, Field string }
+		if send(i, "new").want(t, http.StatusUnprocessableEntity).decode(t, &p); p.Code != "invalid_schema" || !strings.HasPrefix(p.Field, w[3]) {
+			t.Errorf("%s as a new request: %+v", w[0], p)
+		}
+	}
+	if got := len(recordsInLogs(t, n, "t")); got != 10 {
+		t.Errorf("%d records are stored, want 10", got)
+	}
+}

@@ -16,6 +16,7 @@ func (st *stream) readKeyBatch() error {
 		return err
 	}
 	batch := st.Request.NewKeyBatch()
+	batch.Locate = func(err error, _ int, line int64) error { return st.locate(err, line) }
 	records := 0
 	for len(text) > 0 {
 		var rec recordjson.Record

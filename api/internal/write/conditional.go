@@ -258,16 +258,23 @@ type KeyBatch struct {
 	single  Single
 	size    int
 	records []Result
+
+	// Locate adds the position of a record, by its index and its line, to its error.
+	Locate    func(err error, index int, line int64) error
+	first     recordjson.Record // after its schemas
+	rejection error             // by a schema
 }
 
 // NewKeyBatch returns an empty batch.
-func (r *Request) NewKeyBatch() *KeyBatch { return &KeyBatch{req: r} }
+func (r *Request) NewKeyBatch() *KeyBatch {
+	return &KeyBatch{req: r, Locate: func(err error, index int, _ int64) error { return inRecord(err, index) }}
+}
 
 // Add applies the schemas to a record, and checks it. line is its Result.Line. The batch retains the record's bytes.
 func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
 	r, s := b.req, &b.single
 	if r.UsesSchemas() {
-		if err := r.ApplySchemas(rec); err != nil {
+		if err := b.applySchemas(rec, line); err != nil {
 			return err
 		}
 	}
@@ -332,7 +339,10 @@ func (w *Writer) AppendKeyBatch(ctx context.Context, b *KeyBatch) []Result {
 			n.Timestamp = now
 		}
 	}
-	a, err := w.AppendToKey(ctx, &b.single, b.req.Match)
+	a, found, err := w.findKeyBatch(ctx, b)
+	if !found && err == nil {
+		a, err = w.AppendToKey(ctx, &b.single, b.req.Match)
+	}
 	op := &appendOp{partition: b.single.Partition, appended: a, err: err, complete: true}
 	if ownTime {
 		a.Timestamp = now

@@ -63,7 +63,16 @@ func (w *Writer) FindRecord(ctx context.Context, r *Request, rec *recordjson.Rec
 		return []byte{}, err == nil, err
 	}
 	for _, key := range r.probeKeys(rec, rejection != nil) {
-		err := w.probeRecord(ctx, r, key, hash)
+		var err error
+		if r.ExpectsKey() {
+			s := Single{Topic: r.Topic.Name, Partition: r.Partition}
+			s.IdempotencyKey, s.BodyHash, s.Owner = r.IdempotencyKey, hash, r.Owner
+			if _, err = w.probeKey(ctx, &s, key); err == nil {
+				r.Partition = s.Partition
+			}
+		} else {
+			err = w.probeRecord(ctx, r, key, hash)
+		}
 		if err == nil {
 			return key, true, nil
 		}
@@ -112,6 +121,60 @@ func (w *Writer) probeRecord(ctx context.Context, r *Request, key []byte, hash [
 	pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, s.RecordAppend)
 	_, _, err = w.Wait(ctx, &s, pending, err)
 	return err
+}
+
+// probeKey is the probe for an append with a condition on its key, which may have gone to a former partition of the key.
+// It leaves the partition of an earlier attempt in s.
+func (w *Writer) probeKey(ctx context.Context, s *Single, key []byte) (partition.Appended, error) {
+	if w.Broker.keys == nil {
+		return partition.Appended{}, server.ErrKeysNotUpgraded
+	}
+	probe := Single{Topic: s.Topic, Partition: s.Partition, RecordAppend: partition.RecordAppend{
+		Key: key, Timestamp: -1, Next: make([]partition.NextRecord, len(s.Next)), Acks: partition.AcksAll, Cond: partition.NoConditions,
+		IdempotencyKey: s.IdempotencyKey, BodyHash: s.BodyHash, Owner: s.Owner,
+	}}
+	probe.Cond.Key = partition.KeyCondition{Check: partition.KeyLastAt, Offset: server.MaxOffset}
+	a, err := w.appendAtOffset(ctx, &probe)
+	if err == nil {
+		s.Partition = probe.Partition
+	} else if _, failed := failedKeyCondition(err); failed || problem.CodeOf(err) == problem.CodePartitionRequired {
+		err = partition.ErrOffsetConflict
+	}
+	return a, err
+}
+
+// applySchemas keeps the rejection of a batch that may be a retry, because only all its records identify the earlier attempt.
+func (b *KeyBatch) applySchemas(rec *recordjson.Record, line int64) error {
+	r := b.req
+	err := r.ApplySchemas(rec)
+	if err != nil && (r.NewTopic() || r.IdempotencyKey == "" && r.Producer == nil) {
+		return err
+	}
+	if len(b.records) == 0 {
+		b.first = *rec
+	}
+	if err != nil && b.rejection == nil {
+		b.rejection = b.Locate(err, len(b.records), line)
+	}
+	if b.rejection != nil { // The batch is never stored, so its records only need to pass the other checks.
+		rec.Key, rec.Value, rec.Decoded = append([]byte{}, b.single.Key...), nil, false
+	}
+	return nil
+}
+
+// findKeyBatch is FindRecord for a KeyBatch. Without an earlier attempt, it returns the batch's rejection, which may be nil.
+func (w *Writer) findKeyBatch(ctx context.Context, b *KeyBatch) (a partition.Appended, found bool, err error) {
+	if err = b.rejection; err != nil && b.req.Producer != nil {
+		return a, false, w.RejectBatch(ctx, b.req, len(b.records), err)
+	}
+	for _, key := range b.req.probeKeys(&b.first, b.rejection != nil) {
+		a, probeErr := w.probeKey(ctx, &b.single, key)
+		if probeErr == nil {
+			return a, true, nil
+		}
+		err = afterProbe(err, probeErr)
+	}
+	return a, false, err
 }
 
 // Line is a record of a batch or an upload that uses schemas.
