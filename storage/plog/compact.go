@@ -56,12 +56,35 @@ func (s *Store) compactAll(ctx context.Context, now int64) error {
 	})
 }
 
-// compactionOverdue reports whether the log has data that has reached
-// Config.MaxCompactionLag but cannot be compacted until a checkpoint covers it.
+// minOutgrownBytes is the size below which reading a segment costs less than sealing and compacting it.
+const minOutgrownBytes = 256 << 10
+
+// outgrown reports whether a log with Config.Listed has as many bytes after its sealed segments as in them. Sealing
+// then lets compaction keep the log within about twice its current values. If compaction must wait, as for
+// Config.MinCompactionLag, the segments double in size, so they stay few. The caller holds l.mu.
+func (l *Log) outgrown() bool {
+	if !l.cfg.Compact || !l.cfg.Listed {
+		return false
+	}
+	open := l.pending
+	if n := len(l.segs); n > 0 && !l.segs[n-1].Sealed {
+		open += l.segs[n-1].End.Pos
+	}
+	return open >= minOutgrownBytes && 2*open >= l.size()
+}
+
+// compactionOverdue reports whether the log is outgrown or has data that has reached
+// Config.MaxCompactionLag, but cannot be compacted until a checkpoint covers it.
 func (l *Log) compactionOverdue(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.claimed || l.unusable != nil || !l.cfg.Compact || l.cfg.MaxCompactionLag <= 0 {
+	if !l.claimed || l.unusable != nil || !l.cfg.Compact {
+		return false
+	}
+	if l.outgrown() || l.cfg.Listed && slices.ContainsFunc(l.segs, func(seg *segment.Segment) bool { return seg.Sealed && seg.Known != seg.End }) {
+		return true
+	}
+	if l.cfg.MaxCompactionLag <= 0 {
 		return false
 	}
 	due := now - l.cfg.MaxCompactionLag.Milliseconds()

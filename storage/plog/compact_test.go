@@ -126,3 +126,35 @@ func TestCompactionSpace(t *testing.T) {
 		t.Errorf("%d of %d bytes are left", k.l.Size(), size)
 	}
 }
+
+// A listing reads the whole log, so that must stay small however often its keys are overwritten.
+func TestListedLogStaysSmall(t *testing.T) {
+	const keys, rounds, size = 20, 60, 2000
+	for name, c := range map[string]struct {
+		cfg       Config
+		compacted bool
+	}{
+		"listed":           {Config{Compact: true, Listed: true}, true},
+		"never listed":     {Config{Compact: true}, false},
+		"within a min lag": {Config{Compact: true, Listed: true, MinCompactionLag: time.Hour}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newKit(t, c.cfg)
+			for round := range rounds {
+				for key := range keys {
+					k.add(rec(k.ms(), fmt.Sprint(key), value(round, size)))
+				}
+				k.maintain()
+			}
+			if got, _ := table(t, k.l); len(got) != keys || got["0"] != value(rounds-1, size) {
+				t.Errorf("the log has %d keys, or an old value", len(got))
+			}
+			if got := k.l.Size(); c.compacted && got > 2*minOutgrownBytes || !c.compacted && got < keys*rounds*size {
+				t.Errorf("the log has %d bytes", got)
+			}
+			if got := len(k.l.Segments()); got > 5 || !c.cfg.Listed && got > 1 {
+				t.Errorf("the log has %d segments", got)
+			}
+		})
+	}
+}

@@ -181,6 +181,8 @@ type Config struct {
 	LocalRetentionBytes int64
 	// Compact keeps only the last record of each key (cleanup.policy=compact).
 	Compact bool
+	// Listed means that clients read the whole log for its current values. See Log.outgrown.
+	Listed bool
 	// Provisional means that committed records may still be replaced, so compaction stays below Log.SettledEnd.
 	Provisional bool
 	// MinCompactionLag is the age that a record must reach before it is compacted.

@@ -203,18 +203,18 @@ func (l *Log) retain(ctx context.Context, to int64) error {
 	return nil
 }
 
-// sealByAge seals the active segment if it has reached Config.SegmentAge or Config.MaxCompactionLag.
+// sealByAge seals the active segment if it has reached Config.SegmentAge or Config.MaxCompactionLag, or if the log is outgrown.
 func (l *Log) sealByAge(now int64) error {
 	old := func() *segment.Segment {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		maxAge := l.cfg.sealAge()
-		if maxAge <= 0 || len(l.segs) == 0 || l.unusable != nil {
+		if len(l.segs) == 0 || l.unusable != nil {
 			return nil
 		}
 		seg := l.segs[len(l.segs)-1]
 		age := time.Duration(now-seg.Created) * time.Millisecond
-		if seg.Sealed || seg.Blank() || age < maxAge {
+		if seg.Sealed || seg.Blank() || (maxAge <= 0 || age < maxAge) && (seg.End.Pos < minOutgrownBytes || !l.outgrown()) {
 			return nil
 		}
 		return seg
