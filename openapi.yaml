@@ -3347,6 +3347,31 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/standbys/{cluster}:
+    parameters:
+      - name: cluster
+        in: path
+        required: true
+        description: The standby's cluster id, as the progress of an erasure names it.
+        schema: {type: string}
+        example: unidentified
+    delete:
+      operationId: forgetStandby
+      tags: [mirrors]
+      summary: Stop waiting for a standby that no longer exists
+      description: >-
+        An erasure is pending until each standby has purged its records. This removes a cluster from that list, until it
+        copies this cluster again. Requires the `admin` role.
+      responses:
+        '204': {description: Erasures do not wait for that cluster.}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/mirrors/{mirror}/pause:
     parameters:
       - {$ref: '#/components/parameters/MirrorName'}

@@ -125,6 +125,20 @@ func (s *Server) unfenceCluster(w http.ResponseWriter, r *http.Request) (err err
 	return s.finishDeletion(w, r, "remove the fence of a standby", err)
 }
 
+// standbyForgetter is not part of Mirrors, which is released and cannot grow.
+type standbyForgetter interface {
+	ForgetStandby(ctx context.Context, cluster string) error
+}
+
+// forgetStandby implements DELETE /v1/cluster/standbys/{cluster}.
+func (s *Server) forgetStandby(w http.ResponseWriter, r *http.Request) (err error) {
+	cluster := r.PathValue("cluster")
+	if mirrors, ok := s.mirrors.(standbyForgetter); ok { // otherwise no standby is known
+		err = mirrors.ForgetStandby(r.Context(), cluster)
+	}
+	return s.finishDeletion(w, r, fmt.Sprintf("forget the standby %.64q", cluster), err)
+}
+
 // auditedMirror describes stored settings. Of the credentials, it names only those that were sent.
 func auditedMirror(s, sent *server.MirrorSettings) string {
 	text := fmt.Sprintf("source=%q topics=%q exclude_topics=%q groups=%q schemas=%q acls=%t adopt=%t "+

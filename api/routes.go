@@ -170,6 +170,7 @@ func (s *Server) routes() []route {
 		{"DELETE " + schedule, s.withSchedules(s.deleteSchedule), schedules, noInput.retried(replayed)},
 		{"POST " + schedule + "/run", s.withSchedules(s.runSchedule), schedules, noFields.retried(deduplicated)},
 
+		{"DELETE /v1/cluster/standbys/{cluster}", handle(s.forgetStandby), admin, noInput.retried(replayed)},
 		{"DELETE /v1/cluster/fence", handle(s.unfenceCluster), admin, noInput.retried(replayed)},
 		{"GET /v1/mirrors", handle(s.listMirrors), authz.OnCluster(auth.Describe), params("prefix")},
 		{"GET " + mirror, s.withMirrors(s.describeMirror), authz.OnCluster(auth.Describe), noInput},

@@ -113,6 +113,7 @@ type fetch struct {
 	call        *call
 	tracer      trace.Tracer // nil if the request is not sampled
 	replica     bool         // the client claims to be a replica
+	oldMirror   bool         // the client is a mirror that would drop erasure markers
 	rack        string       // the consumer's rack; empty if it may not read from followers
 	throttled   int32        // the throttle time of the response, in milliseconds
 	version     int16
@@ -146,6 +147,10 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 		wait:     min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, k.limits.Idle/2),
 	}
 	f.rack, f.tracer = f.rackOf(req), telemetry.Sample(k.tracer)
+	if c.clientID == mirrorClientID {
+		f.oldMirror = true
+		req.UnknownTags.Each(func(tag uint32, _ []byte) { f.oldMirror = f.oldMirror && tag != server.StandbyTag })
+	}
 	if req.IsolationLevel == int8(partition.ReadCommitted) {
 		f.isolation = partition.ReadCommitted
 	}
@@ -469,8 +474,13 @@ type readFunc func(context.Context, server.ReadRequest) (server.ReadResult, erro
 func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetchResult, left int) error {
 	found, err := f.readBatches(ctx, read, p, server.ReadRequest{
 		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true, NonBlocking: true,
-		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.tracer == nil, // tracing needs the records in memory
+		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.tracer == nil && !f.oldMirror, // tracing needs the records in memory
 	})
+	if f.oldMirror { // The check follows the read, because a topic gets its flags before the batches.
+		if t, _ := f.k.broker.Topic(topic); f.k.broker.TopicLimits(t).Erases || f.k.broker.TopicLimits(t).Ends {
+			return server.ErrKeysNotUpgraded
+		}
+	}
 	r.offsets, r.batches, r.stream, r.aborted, r.remote = found.Offsets, found.Batches, found.Stream, found.Aborted, found.Downloading
 	return err
 }

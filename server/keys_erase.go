@@ -97,9 +97,16 @@ func (b *Broker) EraseKey(ctx context.Context, topic string, key []byte, purge b
 	return b.erase(ctx, topic, forward.Erasure{Keys: []record.KeyDigest{record.DigestOf(key)}, Purge: purge}, placed.Partitions)
 }
 
-// EraseDigests is EraseKey for keys that are known only from a marker. It also works on internal topics.
-func (b *Broker) EraseDigests(ctx context.Context, topic string, keys []record.KeyDigest, purge bool) (Erasure, error) {
-	return b.erase(ctx, topic, forward.Erasure{Keys: keys, Purge: purge}, nil)
+// EraseDigests writes a marker for keys that are known only from another marker. It also works on internal topics.
+func (b *Broker) EraseDigests(ctx context.Context, topic string, p int32, keys []record.KeyDigest, purge bool) (offset int64, err error) {
+	e, part, err := b.cache.Partition(topic, p)
+	if err == nil {
+		err = b.requireKeyUses(ctx, e.Topic.ID, topicmeta.KeysErased)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return callLeaderOf(ctx, b, e, part, "erase a key in", &forward.Erase, forward.Erasure{Keys: keys, Purge: purge, Always: true})
 }
 
 func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasure, always []int32) (Erasure, error) {

@@ -257,3 +257,29 @@ func (l *LedLogs) Rewrites(topic string, p int32) (uint64, error) {
 	}
 	return rep.Rewrites(), nil
 }
+
+// PurgedTo returns an offset below which no read returns the records of a partition's erasure markers, and whether
+// its topic may have markers.
+func (l *LedLogs) PurgedTo(topic string, p int32) (offset int64, erases bool) {
+	e, part, err := l.b.cache.Partition(topic, p)
+	if err != nil || !e.Limits.Erases {
+		return 0, false
+	}
+	if remote, _ := part.Remote(); part.Replica() != nil && remote.Empty() {
+		offset = part.Replica().ErasedTo()
+	}
+	return offset, true
+}
+
+// Erasures returns the first committed markers of a partition between two offsets, and the offset after them.
+func (l *LedLogs) Erasures(ctx context.Context, topic string, p int32, from, to int64) (set *record.Erasures, next int64, err error) {
+	_, rep, err := l.b.open(topic, p)
+	if err != nil {
+		return nil, from, err
+	}
+	set, next, err = rep.Erasures(ctx, from, to)
+	if err == nil && next <= from && from < to {
+		err = partition.ErrOffsetNotAvailable
+	}
+	return set, next, err
+}

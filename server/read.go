@@ -258,7 +258,7 @@ const maxKeyLookupBytes = 1 << 20
 func (b *Broker) KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) (
 	[]partition.KeyState, error,
 ) {
-	b.noteValueUse(ctx, topic, topicmeta.KeysLookedUp)
+	b.noteValueUse(ctx, topic, topicmeta.KeysListed)
 	found := make([]partition.KeyState, 0, len(keys))
 	for len(found) < len(keys) {
 		part, size := keys[len(found):], 0

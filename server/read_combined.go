@@ -79,7 +79,7 @@ func (b *Broker) ReadRemote(ctx context.Context, list RemoteReads) {
 			continue
 		}
 		if e != noted && list.MaxKeys > 0 {
-			b.noteValueUse(ctx, e.Topic.Name, topicmeta.KeysLookedUp)
+			b.noteValueUse(ctx, e.Topic.Name, topicmeta.KeysListed)
 		} else if e != noted && out.Request.ByKey && e.ReadsByIndex() {
 			b.noteKeyUse(ctx, e, topicmeta.KeysRead)
 		}

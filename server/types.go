@@ -218,6 +218,7 @@ var (
 )
 
 // StandbyTag is the tagged field of Kafka's DescribeCluster in which a standby and its source exchange messages.
+// In a Fetch, it says that the mirror keeps erasure markers and the ends of streams.
 const StandbyTag = 0x4348
 
 // Takeovers are the promotions of standbys that a cluster has passed through.

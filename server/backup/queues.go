@@ -65,7 +65,7 @@ func (t *taking) keepQueueState(ctx context.Context) error {
 
 func replayStates(states staterecord.Table, batch []byte) error {
 	var reader record.Reader
-	if _, err := reader.Reset(batch, 0); err != nil {
+	if h, err := reader.Reset(batch, 0); err != nil || h.Control() {
 		return err
 	}
 	return states.Replay(&reader)

@@ -20,6 +20,7 @@ type ClusterCmd struct {
 	Transfer ClusterTransferCmd `cmd:"" help:"Transfer the controller role to another node."`
 	Recover  ClusterRecoverCmd  `cmd:"" help:"Recover offline and damaged partitions, which may lose records."`
 	Unfence  ClusterUnfenceCmd  `cmd:"" help:"Accept writes again after a standby has taken over."`
+	Forget   ClusterForgetCmd   `cmd:"" name:"forget-standby" help:"Stop erasures from waiting for a standby that no longer exists."`
 	Backup   ClusterBackupCmd   `cmd:"" help:"Back up topics, records and group offsets to a directory or an object store, or verify a backup."`
 	Restore  ClusterRestoreCmd  `cmd:"" help:"Restore a backup into an empty cluster."`
 }

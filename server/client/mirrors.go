@@ -133,6 +133,11 @@ func (c *Client) VerifyMirror(ctx context.Context, name string, topics []string,
 	return none, cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
 }
 
+// ForgetStandby stops erasures from waiting for the standby with a cluster id, until it copies this cluster again.
+func (c *Client) ForgetStandby(ctx context.Context, cluster string) error {
+	return c.Call(ctx, http.MethodDelete, Path("cluster", "standbys", cluster), nil, nil)
+}
+
 // Unfence makes the cluster writable after a standby's planned promotion.
 func (c *Client) Unfence(ctx context.Context) error {
 	return c.Call(ctx, http.MethodDelete, Path("cluster", "fence"), nil, nil)

@@ -63,6 +63,13 @@ func (p *pushDelivery) serveHistory(ctx context.Context, request []byte) ([]byte
 	return nil, fmt.Errorf("%w: the node is still starting", shard.ErrUnavailable)
 }
 
+func (p *pushDelivery) eraseAttempts(ctx context.Context, id queue.ID, at queue.Partition, remove []int64) ([]int64, error) {
+	if s := p.service.Load(); s != nil {
+		return s.EraseAttempts(ctx, id, at, remove)
+	}
+	return nil, fmt.Errorf("%w: the node is still starting", shard.ErrUnavailable)
+}
+
 // boundListeners returns the addresses that this node has bound, or none while webhooks and mirrors are off.
 func (n *Node) boundListeners() []string {
 	if len(n.cfg.PushAllow)+len(n.cfg.MirrorAllow) == 0 {

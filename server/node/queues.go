@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
@@ -29,11 +30,22 @@ func (n *Node) openQueues() {
 		FilterDecoder: func(ctx context.Context, may func(auth.Operation, string) bool) queue.FilterDecoder {
 			return n.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: n.broker, May: may, Backoff: backoff, Confirm: true})
 		},
+		Erasure:      queue.ErasureOptions{Erase: n.broker.EraseDigests, Attempts: n.push.eraseAttempts, Holders: n.copyHolders},
 		ASCIIHeaders: n.cfg.ASCIIHeaders,
 		MemoryBytes:  n.o.Tuning.QueueMemoryBytes,
 		Mutation:     n.o.Tuning.QueueMutation,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))
+}
+
+// copyHolders returns the replicas and standbys that may still have the records of an erasure.
+func (n *Node) copyHolders(ctx context.Context, t server.Topic, e server.Erasure) ([]server.Holder, error) {
+	replicas, err := n.broker.ErasureHolders(ctx, t, e)
+	if err != nil {
+		return nil, err
+	}
+	standbys, err := n.mirrors.ErasureHolders(ctx, t, e)
+	return append(replicas, standbys...), err
 }
 
 // handOverQueues is server.Options.BeforeHandover.

@@ -30,6 +30,9 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 	}
 	defer p.leave()
 	p.keepOutcomes()
+	if err := p.cancelErased(acks); err != nil {
+		return nil, err
+	}
 	pending := &PendingAcks{p: p, results: make([]error, len(acks))}
 	if fromService {
 		if err := p.rejectBeyondRetention(acks, pending.results); err != nil {
@@ -56,6 +59,22 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 		}
 	}
 	return pending, nil
+}
+
+// cancelErased keeps a worker from renewing a job or storing its error after its key was erased.
+func (p *ledPartition) cancelErased(acks []Ack) error {
+	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); !erases {
+		return nil
+	}
+	if err := p.refresh(); err != nil || p.erasure.swept >= p.erasure.last {
+		return err
+	}
+	for _, a := range acks {
+		for offset, ok := p.state.NextUnfinished(max(a.First, 0)); ok && offset <= a.Last; offset, ok = p.state.NextUnfinished(offset + 1) {
+			p.anticipateSweep(offset)
+		}
+	}
+	return nil
 }
 
 func (a *Ack) event() delivery.Ack {

@@ -177,6 +177,7 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 			break
 		} else if !found {
 			p.countLost(it.Offset, it.Offset+1)
+			p.anticipateSweep(it.Offset)
 			p.state.Missing(it.Offset)
 			continue
 		} else if result != deliverRecord || p.outdate(it, next) {

@@ -76,7 +76,7 @@ func (p *ledPartition) mayRest() bool {
 		return false
 	}
 	_, unfinished := p.state.NextUnfinished(0)
-	return !unfinished
+	return !unfinished && !p.erasure.possible // The dispatcher does not report markers.
 }
 
 // progressDue reports whether to store the progress over skipped records. The next leader reads

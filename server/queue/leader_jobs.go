@@ -46,7 +46,17 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response j
 			response.BlockedAt = new(p.jobID(p.end))
 		}
 	case r.Dead != nil:
-		response.Dead = p.state.DeadJobs(r.Dead.Below, min(max(r.Dead.Limit, 1), maxDeadFetch))
+		for dropped := true; dropped; {
+			response.Dead, dropped = p.state.DeadJobs(r.Dead.Below, min(max(r.Dead.Limit, 1), maxDeadFetch)), false
+			for i := range response.Dead {
+				dropped = p.anticipateSweep(response.Dead[i].Offset) || dropped
+			}
+		}
+	case r.Erased:
+		response.Count = p.state.Erased()
+		if failure := p.erasure.failure; failure != nil {
+			response.Failure = failure.Error()
+		}
 	case len(r.Redrive) > 0:
 		response.Count, changes = p.state.RedriveOffsets(r.Redrive), true
 	default:
@@ -130,6 +140,7 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 		return j, fmt.Errorf("%w: %s: the queue can read only the offsets below %d", ErrUnknownJob, p.jobID(offset), p.end)
 	}
 	j.summary.Offset = offset
+	p.anticipateSweep(offset)
 	if j.Job = p.state.Job(j.summary); j.State == delivery.Dead || j.Letter.Exists() {
 		return j, nil // it may be only in the dead-letter topic
 	}
@@ -146,7 +157,10 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 		if offset < p.logStart {
 			return j, &server.OffsetTrimmedError{Offset: offset, LogStart: p.logStart}
 		}
-		return j, fmt.Errorf("%w: %s has no record: it is a transaction marker, was aborted, or was removed by compaction",
+		if p.erasure.possible && j.State == delivery.Canceled {
+			return j, nil
+		}
+		return j, fmt.Errorf("%w: %s has no record: it is a marker, was aborted or erased, or was removed by compaction",
 			ErrUnknownJob, p.jobID(offset))
 	}
 	j.summary = j.record.summary(offset)
@@ -226,6 +240,13 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 
 // checkResend checks that a job that has ended can be read, and matches the filter. As in a redrive, a dead one need not match.
 func (p *ledPartition) checkResend(j *foundJob, reject func(advice string) error) error {
+	if p.erasure.possible && !j.Letter.Exists() {
+		if erased, err := p.isErased(j.Offset); err != nil {
+			return p.unavailable("read", err)
+		} else if erased {
+			return fmt.Errorf("%w: the record of %s was erased", ErrUnknownJob, p.jobID(j.Offset))
+		}
+	}
 	if j.record.batch == nil {
 		r, found, err := p.locate(delivery.Item{Offset: j.Offset, Letter: j.Letter, HasKey: j.HasKey})
 		if err != nil {

@@ -56,11 +56,14 @@ func (p *ledPartition) writeLetters() {
 	}
 	for letters := p.state.TakeLetters(); len(letters) > 0; {
 		var group []letterAttempt
+		_ = p.refresh() // for new markers; without them, their sweep follows these letters
+		p.erasure.writingLetters.Lock()
 		group, letters = p.prepareLetters(letters)
 		settings := &p.queue.Settings
 		topic := settings.DeadLetterTopic
 		p.leave()
 		p.appendLetters(settings, group)
+		p.erasure.writingLetters.Unlock()
 		if p.enter() != nil {
 			return
 		}
@@ -83,6 +86,7 @@ func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letter
 		a := letterAttempt{Letter: letters[0]}
 		source, found, err := p.locate(a.Item)
 		if err == nil && !found {
+			p.anticipateSweep(a.Offset)
 			p.state.Missing(a.Offset)
 			continue
 		}
@@ -93,6 +97,9 @@ func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letter
 		if a.err = err; err != nil {
 			return append(group, a), letters[1:] // the read may have been slow, and the partition is locked
 		}
+		if e := &p.erasure; e.markers.covers(r.Key, e.swept-1) {
+			a.err = errLetterWaits
+		}
 		a.append = p.letterOf(r, a.Letter)
 		size += a.append.Size()
 		group = append(group, a)
@@ -101,6 +108,9 @@ func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letter
 }
 
 func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partition.RecordAppend {
+	if p.queue.Settings.omitsRecords() && r.Key != nil { // No erasure could find such a letter, so it has no worker's text.
+		letter.Reason, letter.Traceback = omittedReason(letter.Reason), ""
+	}
 	headers := slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool {
 		return h.Key == DeliverAtHeader || h.Key == partition.IdempotencyHeader || strings.HasPrefix(h.Key, deadHeaderPrefix)
 	})
@@ -254,7 +264,7 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 		return r, false, err
 	}
 	r, found = restoreLetter(r, it.Offset, it.HasKey)
-	return r, found, nil
+	return r, found && !p.erasure.markers.covers(r.Key, it.Offset), nil
 }
 
 // isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.

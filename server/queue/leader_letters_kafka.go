@@ -24,6 +24,14 @@ func (s *Settings) omitsRecords() bool {
 	return copies == "false" || copies == "" && s.hasKafkaLetters()
 }
 
+// omittedReason keeps only whether a job was rejected.
+func omittedReason(reason string) string {
+	if strings.HasPrefix(reason, "rejected by ") {
+		return "rejected by the worker"
+	}
+	return "see the job's last_error"
+}
+
 // kafkaHeaders are the headers of KIP-1191. They have Kafka's messages, which programs compare.
 func (p *ledPartition) kafkaHeaders(offset int64, letter delivery.Letter) []record.HeaderKV {
 	message := strings.ToValidUTF8(letter.Reason, "\uFFFD")

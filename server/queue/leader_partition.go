@@ -73,6 +73,7 @@ type ledPartition struct {
 	examineNext int64
 	forgetNext  int64
 	removals    removalScan
+	erasure     erasure
 
 	filter   *recordFilter // nil: all records match
 	scan     scanState
@@ -166,8 +167,12 @@ func (p *ledPartition) loadState() error {
 			return err
 		}
 	}
+	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); erases && len(pages) == 0 { // A new state has nothing to erase.
+		state.SetErased(offsets.HighWatermark)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.erasure.swept, p.erasure.settling, p.erasure.settled = state.Erased(), state.Erased(), state.Erased()
 	p.session, p.state, p.queue = session, state, q
 	p.noteOffsets(offsets)
 	p.adoptFilter()
@@ -256,6 +261,7 @@ func (p *ledPartition) allowStoredLocks() {
 // leave starts the work that the state machine asks for, unlocks the partition and wakes its watchers.
 func (p *ledPartition) leave() {
 	p.followFilter()
+	p.followErasures()
 	if !p.writing && p.mustWrite() {
 		p.writing = true
 		p.l.wg.Go(p.writeState)

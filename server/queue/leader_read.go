@@ -68,6 +68,9 @@ func (p *ledPartition) refresh() error {
 		return p.unavailable("read", err)
 	}
 	p.noteOffsets(offsets)
+	if err := p.loadMarkers(offsets.HighWatermark); err != nil {
+		return p.unavailable("read the erasure markers of", err)
+	}
 	return nil
 }
 
@@ -102,6 +105,9 @@ func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk,
 	}
 	if err != nil {
 		return nil, err
+	}
+	if log == p.source() {
+		res.Batches = p.erasure.markers.filter(res.Batches)
 	}
 	c, err := newChunk(log, offset, res.Batches)
 	if err != nil {

@@ -192,5 +192,5 @@ func (p *ledPartition) tend() {
 // isQuiet reports whether sweeps have nothing to do until the log or the metadata changes.
 func (p *ledPartition) isQuiet() bool {
 	_, unfinished := p.state.NextUnfinished(0)
-	return !unfinished && p.state.Next() >= p.end && len(p.cache.chunks) == 0 && p.filter == nil && !p.queue.Settings.Paused
+	return !unfinished && !p.erasing() && p.state.Next() >= p.end && len(p.cache.chunks) == 0 && p.filter == nil && !p.queue.Settings.Paused
 }

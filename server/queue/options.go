@@ -73,6 +73,8 @@ type Options struct {
 	// FilterDecoder returns a decoder for the filter of one partition, which uses the schemas of the topics for which may
 	// returns true. If it is nil, filters see values as they are stored.
 	FilterDecoder func(ctx context.Context, may func(op auth.Operation, topic string) bool) FilterDecoder
+	// Erasure is required if a topic has erased keys.
+	Erasure ErasureOptions
 	// ASCIIHeaders escapes the headers of dead letters that are not printable ASCII.
 	ASCIIHeaders bool
 	// MemoryBytes is the node's memory for records that are delayed or wait for their key. Cached reads may take as

@@ -29,6 +29,7 @@ type controlRequest struct {
 	Redrive      *redriveRequest `json:",omitempty"`
 	Jobs         *jobRequest     `json:",omitempty"`
 	Permits      *permitRequest  `json:",omitempty"`
+	Marker       *markerRequest  `json:",omitempty"`
 }
 
 type redriveRequest struct {
@@ -43,6 +44,7 @@ type controlResponse struct {
 	Redriven int64           `json:",omitempty"`
 	Jobs     jobResponse     `json:",omitzero"`
 	Permits  *permitResponse `json:",omitempty"`
+	Marker   int64           `json:",omitempty"`
 }
 
 func (s *Service) newRouter() route.Router[controlRequest, controlResponse] {
@@ -71,6 +73,8 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 		if _, err = s.resolve(ctx, r.Jobs.Queue); err == nil {
 			response.Jobs, err = s.leader.serveJobs(ctx, r.Jobs)
 		}
+	case r.Marker != nil:
+		response.Marker, err = s.leader.lastPurge(ctx, r.Marker)
 	case r.Permits != nil:
 		response.Permits, err = s.servePermits(ctx, r.Permits)
 	case len(r.Status) > 0 && len(r.Status) <= MaxQueues:
@@ -166,7 +170,7 @@ func (s *Service) routerTo(p *placedPartition) route.Router[controlRequest, cont
 // sendToLeader also retries an attempt that may have been applied, so it is only for reads and for a cancel.
 func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request *controlRequest) (controlResponse, error) {
 	call := route.Call[controlRequest]{Request: request, Timeout: leaderTimeout}
-	if one := request.Jobs.One; one != nil && one.Change != noChange {
+	if jobs := request.Jobs; jobs != nil && jobs.One != nil && jobs.One.Change != noChange {
 		call.Write, call.Rejected = true, jobsUnchanged
 	}
 	res, err := s.routerTo(p).Do(ctx, call)

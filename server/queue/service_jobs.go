@@ -25,6 +25,7 @@ type jobRequest struct {
 	Dead         *deadJobsRequest `json:",omitempty"`
 	CheckRedrive []int64          `json:",omitempty"`
 	Redrive      []int64          `json:",omitempty"`
+	Erased       bool             `json:",omitempty"` // asks for delivery.State.Erased as Count, and for Failure
 }
 
 type oneJobRequest struct {
@@ -44,6 +45,7 @@ type jobResponse struct {
 	Dead      []delivery.Job `json:",omitempty"`
 	Count     int64          `json:",omitempty"`
 	Traceback string         `json:",omitempty"` // of Job
+	Failure   string         `json:",omitempty"` // of an erasure
 	// BlockedAt is where an open transaction has stopped a purge.
 	BlockedAt *JobID `json:",omitempty"`
 }

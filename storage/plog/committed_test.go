@@ -147,7 +147,7 @@ func TestCompactionSparesTheLastBatch(t *testing.T) {
 			if stored(0) || !stored(at) {
 				t.Fatalf("the first tombstone is stored: %v, the last batch: %v", stored(0), stored(at))
 			}
-			if s.l.planCompaction(s.ms()) != nil {
+			if s.l.planCompaction(s.ms(), 0) != nil {
 				t.Error("the idle log is due for another pass")
 			}
 			s.write(2, "c")

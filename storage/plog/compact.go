@@ -36,24 +36,51 @@ func (s *Store) compactAll(ctx context.Context, now int64) error {
 		if err := l.sealByAge(now); err != nil {
 			return s.failOnWriteError(err)
 		}
-		l.rewriteMu.Lock()
-		defer l.rewriteMu.Unlock()
-		l.compacting.Store(true)
-		defer l.compacting.Store(false)
-		for {
-			c := l.planCompaction(now)
-			if c == nil {
-				return nil
-			}
-			done, err := c.pass(ctx)
-			if err != nil {
-				return l.wrap("compact", err)
-			}
-			if done {
-				return nil
-			}
-		}
+		return l.compact(ctx, now, 0)
 	})
+}
+
+// compact runs the passes that are due. All uncompacted records below an offset are due.
+func (l *Log) compact(ctx context.Context, now, below int64) error {
+	l.rewriteMu.Lock()
+	defer l.rewriteMu.Unlock()
+	l.compacting.Store(true)
+	defer l.compacting.Store(false)
+	for {
+		c := l.planCompaction(now, below)
+		if c == nil {
+			return nil
+		}
+		done, err := c.pass(ctx)
+		if err != nil {
+			return l.wrap("compact", err)
+		}
+		if done {
+			return nil
+		}
+	}
+}
+
+// CompactBelow removes the superseded records below an offset now. The journal keeps them until Store.Wipe.
+func (l *Log) CompactBelow(ctx context.Context, offset int64) error {
+	if err := l.s.Checkpoint(ctx); err != nil {
+		return err
+	}
+	unsettled, _ := l.segmentsWhere(func(seg *segment.Segment) bool { return seg.Base < offset && (!seg.Sealed || seg.Known != seg.End) })
+	for i := range unsettled {
+		if err := l.settle(ctx, &unsettled[i]); err != nil {
+			return l.wrap("compact", err)
+		}
+	}
+	if err := l.compact(ctx, l.s.clock.earliest(), offset); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cleaned < offset {
+		return ErrUnstable
+	}
+	return nil
 }
 
 // minOutgrownBytes is the size below which reading a segment costs less than sealing and compacting it.
@@ -130,8 +157,8 @@ func (l *Log) SettledEnd() int64 {
 	return math.MaxInt64
 }
 
-// planCompaction returns the next compaction pass for the log, or nil if none is due.
-func (l *Log) planCompaction(now int64) *compaction {
+// planCompaction returns the next compaction pass for the log, or nil if none is due. See compact.
+func (l *Log) planCompaction(now, below int64) *compaction {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.cfg.Compact || l.unusable != nil {
@@ -146,7 +173,7 @@ func (l *Log) planCompaction(now int64) *compaction {
 	}
 	young := now - l.cfg.MinCompactionLag.Milliseconds()
 	var clean, dirty int64
-	overdue := false
+	overdue := l.cleaned < below
 	for _, seg := range l.segs {
 		if !seg.Sealed || seg.Synced != seg.End || seg.Known != seg.End || seg.End.Next > c.hw {
 			break

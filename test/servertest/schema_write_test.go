@@ -3,6 +3,8 @@ package servertest
 import (
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -210,18 +212,20 @@ func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 		{"POST /v1/topics/t/batches?" + first, jsonType, `{"records":[{"key":"3","json":{"id":1}},{"key":"3","json":{"id":2}}]}`, "records[0]."},
 		{"POST /v1/topics/t/batches?" + first, sendsNDJSON, `{"key":"4","json":{"id":1}}` + "\n" + `{"key":"4","json":{"id":2}}`, "value"},
 		{"POST /v1/topics/t/batches?key=5&" + first, sendsText, `{"id":1}` + "\n" + `{"id":2}`, "value"},
+		{"POST /v1/topics/t/records?key=6&close=true&", jsonType, `{"id":1}`, "value"},
 	}
 	send := func(i int, id string) answer {
 		return call(t, n, writes[i][0]+query, writes[i][2], writes[i][1], fmt.Sprint("Idempotency-Key: ", id, i), verbatim)
 	}
-	var want []string
+	positions := regexp.MustCompile(`"(partition|\w*offset)":\d+`)
+	var want [][]string
 	for i := range writes {
-		want = append(want, strings.NewReplacer(`"duplicate":false`, `"duplicate":true`).Replace(string(send(i, "old").body)))
+		want = append(want, positions.FindAllString(string(send(i, "old").body), -1))
 	}
 	retry := func(after string) {
 		t.Helper()
 		for i := range writes {
-			if got := string(send(i, "old").want(t, http.StatusOK).body); got != want[i] && i != 4 { // The summary counts duplicates.
+			if got := string(send(i, "old").want(t, http.StatusOK).body); want[i] == nil || !slices.Equal(positions.FindAllString(got, -1), want[i]) {
 				t.Errorf("after %s, %s: got %s, want %s", after, writes[i][0], got, want[i])
 			}
 		}
@@ -244,7 +248,7 @@ func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 			t.Errorf("%s as a new request: %+v", w[0], p)
 		}
 	}
-	if got := len(recordsInLogs(t, n, "t")); got != 10 {
-		t.Errorf("%d records are stored, want 10", got)
+	if got := len(recordsInLogs(t, n, "t")); got != 11 {
+		t.Errorf("%d records are stored, want 11", got)
 	}
 }

@@ -67,7 +67,11 @@ func (w *Writer) FindRecord(ctx context.Context, r *Request, rec *recordjson.Rec
 		if r.ExpectsKey() {
 			s := Single{Topic: r.Topic.Name, Partition: r.Partition}
 			s.IdempotencyKey, s.BodyHash, s.Owner = r.IdempotencyKey, hash, r.Owner
-			if _, err = w.probeKey(ctx, &s, key); err == nil {
+			if r.Close {
+				closeStream(&s.RecordAppend)
+			}
+			_, err = w.probeKey(ctx, &s, key)
+			if err == nil {
 				r.Partition = s.Partition
 			}
 		} else {

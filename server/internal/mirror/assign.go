@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -163,6 +164,7 @@ func (s *Service) startCopier(m *mirrors.Mirror, l *localMirror) (*copier.Copier
 		Mirror: m.Name, Client: client, Catalog: s.catalog, Logger: s.o.Logger.With("mirror", m.Name),
 		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: l.verifier(s.verifications.copying),
 		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation, Throttle: &l.copying, Memory: s.local.memory,
+		Erasures: func() bool { return s.meta.Allows(format.Erasures) },
 		ValuesOf: func(topic string, configs map[string]source.Config) (there, here topicconfig.Values) {
 			there, _ = topicconfig.Parse(planConfigs(topic, configs, nil, false).values, 1) // Each value was checked.
 			here, _ = topicconfig.Parse(planConfigs(topic, configs, m.Settings.Configs, false).values, 1)

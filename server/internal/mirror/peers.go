@@ -31,11 +31,13 @@ type request struct {
 	Log     *logRequest    `json:"log,omitempty"`
 	Token   *feed.LogID    `json:"token,omitempty"`
 	Settle  bool           `json:"settle,omitempty"`
+	Purged  bool           `json:"purged,omitempty"`
 	Deleted bool           `json:"deleted,omitempty"` // asks for the deleted topics of which the node still has a log
 }
 
 type response struct {
 	Deleted    []server.TopicID         `json:"deleted,omitempty"`
+	Purged     map[string][]int64       `json:"purged,omitempty"`
 	Partitions []partitionReport        `json:"partitions,omitempty"`
 	Sync       *syncReport              `json:"sync,omitempty"`     // from the controller
 	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
@@ -73,6 +75,9 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	}
 	if req.Deleted {
 		return response{Deleted: s.replicas.DeletedTopics()}, nil
+	}
+	if req.Purged {
+		return response{Purged: s.localPurged()}, nil
 	}
 	if req.Token != nil {
 		res.Token, err = s.feed.Token(*req.Token)

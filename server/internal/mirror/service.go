@@ -126,7 +126,7 @@ func New(o Options) (_ *Service, err error) {
 	}
 	s.feed = &feed.Server{
 		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger,
-		Open: s.replicas.Open, Settle: s.settle,
+		Now: o.Now, Open: s.replicas.Open, Settle: s.settle,
 	}
 	s.local.memory = semaphore.NewWeighted(o.FetchMemory)
 	s.resumers = map[uuid.UUID]*resumer{}

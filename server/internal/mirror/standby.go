@@ -40,6 +40,10 @@ type sourceCopy struct {
 	waiting   *checkpoint
 	storedAt  time.Time // of the last checkpoint
 	laggards  laggards
+	// stateMarkers are the offsets of the last erasure markers in the local internal logs.
+	stateMarkers map[source.Partition]int64
+	reported     map[string][]int64 // as the source has stored them
+	reportedAt   time.Time
 	// nextFloors were read at floorsAt, and are stored when later floors replace them.
 	nextFloors feed.Ends
 	floorsAt   time.Time
@@ -51,6 +55,7 @@ func newSourceCopy() *sourceCopy {
 	c := &sourceCopy{
 		spaces: map[string]map[string][]byte{}, staleSpaces: map[string]bool{}, producers: map[string]meta.Producer{},
 		positions: map[source.Partition]feed.Position{}, written: map[source.Partition]int64{},
+		stateMarkers: map[source.Partition]int64{}, reported: map[string][]int64{},
 	}
 	for _, space := range spaces.All() {
 		if space.Copied() {
@@ -156,13 +161,14 @@ func (s *standby) round(ctx context.Context, fence *feed.FenceRequest) (res feed
 		if err := s.undoPartialCommit(ctx); err != nil {
 			return synced{}, err
 		}
-		req := feed.Request{Fence: fence, Metadata: &s.cursor, Ends: true}
+		req := feed.Request{Fence: fence, Standby: s.report(ctx), Metadata: &s.cursor, Ends: true}
 		if s.waiting == nil {
 			next = s.beginCheckpoint(ctx, &req)
 		}
 		if res, err = s.ask(ctx, req); err != nil {
 			return synced{}, err
 		}
+		s.noteReported(req.Standby, &res)
 		m, err := s.accept(ctx, &res)
 		if err == nil && m.Standby.Adopting {
 			return synced{idle: true}, s.adopt(ctx, m)

@@ -171,8 +171,8 @@ func (s *standby) firstDifference(ctx context.Context, m *mirrors.Mirror, e *hos
 	throttle.SetRate(m.Settings.Throttle)
 	v := verify.Partition(ctx, s.client, verify.Target{
 		Partition: source.Partition{Topic: p.Topic, Number: p.Partition}, Source: mirrorspec.Identity{ClusterID: m.SourceClusterID, TopicID: uuid.UUID(e.Topic.ID)},
-		Log: brokerLog{s.o.Broker, p}, Range: mirrorspec.Range{To: p.Offsets.LogEnd}, Compacted: e.Limits.EverCompacted(),
-		Throttles: []*source.Throttle{throttle},
+		Log: brokerLog{s.o.Broker, p}, Range: mirrorspec.Range{To: p.Offsets.LogEnd}, Compacted: wasCompacted(e),
+		Chronik: true, Throttles: []*source.Throttle{throttle},
 	})
 	switch v.Result {
 	case mirrorspec.Different:
@@ -201,7 +201,7 @@ func (s *standby) adoptTopic(ctx context.Context, m *mirrors.Mirror, e *hosted.T
 	}
 	// Compaction may have removed records that the source keeps, unless this cluster has been read-only since a planned switch.
 	values, _ := topicconfig.Parse(there.Configs, 1) // An invalid value gets its default.
-	if e.Limits.EverCompacted() && !values.Compact && s.meta.ReadOnly().Fence.Stage != readonly.Sealed {
+	if wasCompacted(e) && !values.Compact && s.meta.ReadOnly().Fence.Stage != readonly.Sealed {
 		for p := range cuts {
 			cuts[p] = 0
 		}
@@ -211,6 +211,9 @@ func (s *standby) adoptTopic(ctx context.Context, m *mirrors.Mirror, e *hosted.T
 	}
 	return s.rewind(ctx, e, cuts, linkOf(m, uuid.UUID(e.Topic.ID)), caughtUpAt)
 }
+
+// wasCompacted ignores purges, which remove only what a marker in the log explains.
+func wasCompacted(e *hosted.TopicEntry) bool { return e.Limits.Compacted || e.Limits.WasCompacted }
 
 func byPartition(offsets []int64) map[int32]int64 {
 	m := map[int32]int64{}

@@ -362,6 +362,13 @@ func (s *standby) storeLogs(ctx context.Context, c *checkpoint, logs []feed.Chan
 		}
 		mu.Lock()
 		defer mu.Unlock()
+		if l.Erased != s.positions[name].Erased { // The marker makes this copy drop the replaced records too.
+			marker, err := s.o.Broker.EraseDigests(ctx, l.Topic, l.Partition, make([]record.KeyDigest, 1), true)
+			if err != nil {
+				return fmt.Errorf("purge %s: %w", name, err)
+			}
+			s.stateMarkers[name] = marker
+		}
 		s.positions[name], s.written[name] = l.Position, end
 		return nil
 	})
@@ -449,10 +456,10 @@ func (s *standby) rebaseQueues(ctx context.Context, ends map[server.TopicID][]in
 		w, states := s.newStateWriter(source.Partition{Topic: staterecord.Topic, Number: int32(p)}, 0), staterecord.Table{}
 		var reader record.Reader
 		err := feed.Scan(ctx, s.o.Broker, server.ReadRequest{Topic: staterecord.Topic, Partition: int32(p)}, math.MaxInt64, func(batch []byte, h record.Header) error {
-			if _, err := reader.Reset(batch, 0); err != nil {
+			w.end = h.NextOffset()
+			if _, err := reader.Reset(batch, 0); err != nil || h.Control() {
 				return err
 			}
-			w.end = h.NextOffset()
 			return states.Replay(&reader)
 		})
 		if err != nil {

@@ -72,12 +72,15 @@ func (s *standby) setAside(ctx context.Context, e *hosted.TopicEntry, forks map[
 // planCut moves the cut below the fork until it leaves no transaction open. The source has the records in between.
 func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fork int64, o partition.Offsets) (cut int64, hasRecords bool, err error) {
 	cut = fork
+	erases := false
 	for end := o.LogEnd; err == nil && max(cut, o.LogStart) < end; {
 		from := max(cut, o.LogStart)
 		req := server.ReadRequest{Topic: e.Topic.Name, Partition: p, Offset: from, Isolation: partition.ReadUncommitted}
 		err = feed.Scan(ctx, s.o.Broker, req, end, func(batch []byte, h record.Header) error {
 			hasRecords = hasRecords || h.Count > 0 && !h.Control() && h.NextOffset() > fork
 			cut = min(cut, h.BaseOffset)
+			_, isErasure, _ := record.ParseErasure(batch)
+			erases = erases || isErasure && h.BaseOffset >= fork
 			marker, ok, err := record.ParseMarker(batch)
 			if ok {
 				cut = min(cut, marker.First)
@@ -88,12 +91,15 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 	}
 	var compactable int64
 	for _, node := range e.Partitions[p].State().Replicas {
-		if err == nil && e.Limits.EverCompacted() && hasRecords && cut > o.LogStart && compactable <= fork {
+		if err == nil && wasCompacted(e) && hasRecords && cut > o.LogStart && compactable <= fork {
 			compactable, err = s.callReplica(ctx, node, logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opCompactable})
 		}
 	}
-	// The tail may have made compaction remove older values, and objects cannot be truncated. Such a log is copied again.
-	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || compactable > fork || remote.End() > cut {
+	if erases && err == nil {
+		err = s.note(ctx, "the source may lack the last erasures of topic "+e.Topic.Name+"; repeat them there")
+	}
+	// The tail may have made compaction or a purge remove older records, and objects cannot be truncated. Such a log is copied again.
+	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || compactable > fork || erases || remote.End() > cut {
 		cut = 0
 	}
 	return cut, hasRecords, err

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
@@ -65,6 +66,9 @@ func (s *standby) takeOver(ctx context.Context, m *mirrors.Mirror) error {
 		func() error { // the logs may have runs that the state of their schedules lacks
 			return s.meta.SetEntries(ctx, spaces.ScheduleState, []meta.EntryChange{{Key: spaces.ScheduleRestoredKey, Value: strconv.AppendInt(nil, s.now().UnixMilli(), 10)}})
 		},
+	}
+	if s.meta.Allows(format.Erasures) { // The former source still has the records.
+		steps = append(steps, func() error { return s.feed.Register(ctx, &feed.Report{Cluster: m.SourceClusterID}) })
 	}
 	if m.Promotion.Force { // an election or an adoption may have shortened a log
 		steps = append(steps, func() error { return s.rewindGroups(ctx, ends, true) })

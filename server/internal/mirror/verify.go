@@ -182,7 +182,7 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 	progress, _ := s.catalog.Progress(mirrors.ProgressKey{Link: t.Link, Partition: req.Partition})
 	target := verify.Target{
 		Partition: name, Source: t.Source, Log: replica, MinEpoch: progress.Leader, Range: mirrorspec.Range{To: here.LastStable},
-		Compacted: t.Compacted || e.Limits.Compacted || e.Limits.WasCompacted,
+		Compacted: t.Compacted || e.Limits.Compacted || e.Limits.WasCompacted, Chronik: t.Chronik,
 	}
 	if at := m.Partitions[name].Promoted; t.Promoted && (at == nil || at.LocalEnd < 0) {
 		return req.failed("the partition had no leader at its promotion, so the end of the copied records is unknown"), nil

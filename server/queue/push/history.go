@@ -41,6 +41,11 @@ func (s *Service) Attempts(ctx context.Context, q AttemptQuery) ([]Attempt, erro
 	return s.history.List(ctx, q)
 }
 
+// EraseAttempts implements queue.ErasureOptions.Attempts.
+func (s *Service) EraseAttempts(ctx context.Context, id queue.ID, p queue.Partition, remove []int64) ([]int64, error) {
+	return s.history.Erase(ctx, attempts.Erasure{Queue: id, Job: Job{TopicID: p.TopicID, Partition: p.Index}, Offsets: remove})
+}
+
 // ServeHistory executes an encoded request from the Service of another node.
 func (s *Service) ServeHistory(ctx context.Context, request []byte) ([]byte, error) {
 	return s.history.Serve(ctx, request)

@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -75,6 +76,9 @@ func (h *Replicas) restoredAt(t *meta.Topic) int64 {
 // restoredSegmentBytes lets the restore of a tiered partition free its disk space early.
 const restoredSegmentBytes = 4 << 20
 
+// jobDataLag limits how long the errors of jobs stay in the files after their queue was deleted.
+const jobDataLag = 12 * time.Hour
+
 // logConfigIn is logConfig for a partition that may be being restored.
 func (h *Replicas) logConfigIn(e *TopicEntry, s *meta.Partition) plog.Config {
 	cfg := e.logConfig()
@@ -87,6 +91,10 @@ func (h *Replicas) logConfigIn(e *TopicEntry, s *meta.Partition) plog.Config {
 func (e *TopicEntry) logConfig() plog.Config {
 	cfg := logConfig(&e.Values)
 	cfg.RestoredAt, cfg.Provisional = e.restoredAt, e.Limits.Standby
+	if name := e.Topic.Name; e.Topic.Internal && (name == staterecord.Topic || name == domain.WebhookHistoryTopic) {
+		cfg.MaxCompactionLag = jobDataLag
+	}
+	cfg.Listed = e.KeyUses&topicmeta.KeysListed != 0
 	if t := e.Values.Tiering; t.Enabled {
 		if cfg.LocalRetention, cfg.LocalRetentionBytes = t.LocalRetention, t.LocalRetentionBytes; t.LocalRetention == 0 || t.LocalRetentionBytes == 0 {
 			cfg.LocalRetention = time.Millisecond

@@ -1,12 +1,14 @@
 package hosted
 
 import (
+	"context"
 	"math"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/broker/keypurge"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 const (
@@ -40,6 +42,9 @@ func (ps *purges) visit(e *TopicEntry, r *replica.Replica, log *plog.Log, round 
 	h, p := ps.h, ps.of[r]
 	if p == nil {
 		p = &purge{Purger: keypurge.Purger{Replica: r, Log: log, Wipe: h.store.Wipe, Slots: ps.slots}}
+		if e.Topic.Internal {
+			p.Log = internalLog{log}
+		}
 		ps.of[r] = p
 	}
 	p.round = round
@@ -58,6 +63,14 @@ func (ps *purges) visit(e *TopicEntry, r *replica.Replica, log *plog.Log, round 
 			h.o.Logger.Warn("the records of erased keys are still in the files", "topic", e.Topic.Name, "partition", log.ID().Partition, "error", err)
 		}
 	})
+}
+
+// internalLog purges by compaction. Its writer has replaced the records that must go before it wrote the marker.
+type internalLog struct{ *plog.Log }
+
+// Erase implements keypurge.Log.
+func (l internalLog) Erase(ctx context.Context, set *record.Erasures, _ plog.Suspects) error {
+	return l.CompactBelow(ctx, set.Keys()[0].Offset)
 }
 
 // ErasedTo returns the offset below which no file of this node has records that a marker of a log covers.

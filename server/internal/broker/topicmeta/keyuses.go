@@ -18,7 +18,7 @@ type KeyUses uint8
 const (
 	// KeysRead is a read of one key's records.
 	KeysRead KeyUses = 1 << iota
-	// KeysLookedUp is a condition on a key, or a listing of the keys.
+	// KeysLookedUp is a condition on a key.
 	KeysLookedUp
 	// KeysAddressed is a request for a key's value, which looks only in the key's current partition.
 	KeysAddressed
@@ -30,6 +30,8 @@ const (
 	KeysErased
 	// KeysEnd is a record that closes its key's stream, or makes it expire.
 	KeysEnd
+	// KeysListed is a listing of the keys, which reads the whole log.
+	KeysListed
 )
 
 func keyUseEntry(id domain.TopicID, use KeyUses) string { return fmt.Sprintf("%x/%d", id[:], use) }
@@ -46,7 +48,7 @@ func KeyUseTopic(key string) (id domain.TopicID, ok bool) {
 func (m *Store) KeyUses(id domain.TopicID) KeyUses { return m.storedKeyUses(id) &^ keysTracked }
 
 func (m *Store) storedKeyUses(id domain.TopicID) (uses KeyUses) {
-	for use := KeysRead; use <= KeysEnd; use <<= 1 {
+	for use := KeysRead; use != 0; use <<= 1 {
 		if _, found := m.meta.Entry(spaces.KeyUses, keyUseEntry(id, use)); found {
 			uses |= use
 		}

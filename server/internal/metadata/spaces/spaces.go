@@ -34,6 +34,7 @@ const (
 	SourceSecret   = "source-secret"   // one entry of the same name, with the source's meta.ClusterInfo.Secret
 	StandbyMark    = "standby-mark"    // one empty entry of the same name; see feed.Cursor
 	StandbyCut     = "standby-cut"     // what a forced promotion needs to keep transactions whole; see server/internal/mirror/FORMAT.md
+	Standbys       = "standbys"        // at a source, how far each standby has purged erased records; see server/internal/mirror/FORMAT.md
 	// GroupConfigs has an entry for each consumer group id with configs: a JSON object with their names and values as strings.
 	GroupConfigs = "group-configs"
 	// Listeners has an entry for each node with listener names, TLS or push. They are not
@@ -182,6 +183,7 @@ var table = []Space{
 	{Name: Fence, Format: format.Standbys},
 	{Name: SourceSecret, Format: format.Standbys},
 	{Name: StandbyMark, Format: format.Standbys},
+	{Name: Standbys, Format: format.Erasures},
 	{Name: StandbyCut, Format: format.StandbyCuts},
 	{Name: Waiting},
 	{Name: Damage, Format: format.Damage},

@@ -24,6 +24,8 @@ const (
 	atMagic  = 16
 	// maxGap limits a hole, which needs a batch for every 2^31 offsets, and a segment for every 2^32.
 	maxGap = 1 << 44
+	// nodeMarks are the attribute bits that give a meaning to the headers of a batch's records.
+	nodeMarks = partition.MarkUpload | record.MarkStream
 )
 
 // Input is one partition of a Fetch response.
@@ -33,12 +35,13 @@ type Input struct {
 	From     int64 // the fetch offset, which is the end of the local log
 	Epoch    int32 // the source's leader epoch before From
 	MaxBatch int   // in bytes
-	// Chronik keeps the fence records and idempotency marks, which mean nothing in another broker's log.
+	// Chronik keeps the fence records, erasure markers and attribute bits that only a node writes. In another
+	// broker's log, a client may have written them.
 	Chronik bool
 	// Producers keeps the sequences of idempotent producers, so that a standby recognizes their retries. It also
 	// gives committed transactions the stamps of package txncut.
 	Producers bool
-	// Omit, if set, selects batches that become holes.
+	// Omit, if set, selects batches that become holes. Erasure markers stay, because they apply to the other batches.
 	Omit func(*record.Header) bool
 }
 
@@ -120,7 +123,7 @@ func (c *converter) batch(batch []byte) error {
 		return fmt.Errorf("%w: it claims to begin at offset %d", record.ErrOffsets, h.BaseOffset)
 	}
 	keep, err := c.keeps(batch, &h)
-	keep = keep && (c.in.Omit == nil || !c.in.Omit(&h))
+	keep = keep && (c.in.Omit == nil || isErasure(batch) || !c.in.Omit(&h))
 	stamp := c.in.Producers && h.Transactional()
 	switch {
 	case err != nil:
@@ -143,7 +146,7 @@ func (c *converter) batch(batch []byte) error {
 	if keep {
 		marks := int16(0)
 		if c.in.Chronik {
-			marks = partition.MarkUpload
+			marks = nodeMarks
 		}
 		producer := h.ProducerID
 		h, _ = record.ParseHeader(batch) // it may have been cut
@@ -187,7 +190,7 @@ func (c *converter) keeps(batch []byte, h *record.Header) (bool, error) {
 		return !h.Transactional() || !c.aborting[h.ProducerID], nil
 	case !h.Transactional():
 		_, fence, err := record.ParseFence(batch)
-		return c.in.Chronik && fence && err == nil, nil
+		return c.in.Chronik && (fence && err == nil || isErasure(batch)), nil
 	}
 	var r record.Reader
 	var marker record.Record
@@ -198,6 +201,11 @@ func (c *converter) keeps(batch []byte, h *record.Header) (bool, error) {
 		delete(c.aborting, h.ProducerID)
 	}
 	return false, nil
+}
+
+func isErasure(batch []byte) bool {
+	_, ok, _ := record.ParseErasure(batch)
+	return ok
 }
 
 func (c *converter) fill(to int64) {
@@ -231,7 +239,7 @@ func cut(batch []byte, h *record.Header, from int64, maxBatch int) ([]byte, erro
 	}
 	b := record.NewBuilder(h.Codec())
 	b.Reset(from, h.LeaderEpoch)
-	b.AddAttributes(h.Attributes & partition.MarkUpload) // otherwise the leader's headers would count as a client's
+	b.AddAttributes(h.Attributes & nodeMarks) // otherwise the leader's headers would count as a client's
 	if h.LogAppendTime() {
 		b.SetAppendTime(h.MaxTimestamp)
 	}

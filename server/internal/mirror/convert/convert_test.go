@@ -226,13 +226,24 @@ func TestOnlyChroniksMarksAreKept(t *testing.T) {
 }
 
 func TestACutBatchKeepsItsMarks(t *testing.T) {
-	for _, marks := range []int16{0, partition.MarkIdempotency, partition.MarkUpload} {
+	for _, marks := range []int16{0, partition.MarkIdempotency, partition.MarkUpload, record.MarkStream} {
 		for chronik, want := range map[bool]int16{false: 0, true: marks} {
 			batch := withAttributes(data(record.CodecNone, -1, 0, 2, 0, 1, 2), marks)
 			out, err := Convert(Input{Batches: batch, From: 1, MaxBatch: maxBatch, Chronik: chronik})
 			if h, _ := record.ParseHeader(out.Batches[0]); err != nil || len(stored(t, 1, out)) != 2 || h.Attributes != want {
 				t.Errorf("marks %x, Chronik %v: %+v, %v", marks, chronik, h, err)
 			}
+		}
+	}
+}
+
+func TestOnlyChroniksErasuresAreKept(t *testing.T) {
+	for _, chronik := range []bool{false, true} {
+		erasure := (&record.Erasure{Keys: []record.KeyDigest{record.DigestOf([]byte("k"))}}).Batch()
+		record.Place(erasure, 0, 7)
+		out, err := Convert(Input{Batches: erasure, MaxBatch: maxBatch, Chronik: chronik, Omit: func(*record.Header) bool { return true }})
+		if err != nil || out.Next != 1 || isErasure(out.Batches[0]) != chronik {
+			t.Errorf("Chronik %v: %+v, %v", chronik, out, err)
 		}
 	}
 }

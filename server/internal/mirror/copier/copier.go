@@ -52,6 +52,7 @@ type Options struct {
 	Trim     func(ctx context.Context, id plog.ID, before int64) (int64, error)
 	Verify   func(context.Context, verify.Target) mirrorspec.Verification
 	Copied   func(bytes float64)
+	Erasures func() bool // reports whether all local nodes support erasure markers
 	// TraitsOf derives a topic's traits from its configs at the source.
 	TraitsOf func(topic string, configs map[string]source.Config) mirrors.Traits
 	// ValuesOf derives a topic's effective configs on both sides from those at the source.

@@ -271,7 +271,7 @@ func (c *Copier) compare(p *part, from int64, needs evidence) {
 	c.wg.Go(func() {
 		v := c.o.Verify(p.ctx, verify.Target{
 			Partition: p.Partition, Source: p.Source, Log: p.Replica, Range: mirrorspec.Range{From: from, To: p.next}, Compacted: p.Compacted || p.WasCompacted,
-			MinEpoch: p.leader.Epoch,
+			MinEpoch: p.leader.Epoch, Chronik: p.Chronik,
 		})
 		switch {
 		case v.Result == mirrorspec.Failed:

@@ -159,7 +159,7 @@ func (s *session) reserve() (size int, reserved int64) {
 }
 
 func (s *session) request(size int) *kmsg.FetchRequest {
-	req := source.NewFetch(int32(size))
+	req := source.NewFetch(int32(size), s.o.Erasures())
 	req.MaxWaitMillis, req.SessionID, req.SessionEpoch = int32(fetchWait.Milliseconds()), s.id, s.epoch
 	listed := s.changed
 	if s.epoch == 0 {
@@ -266,6 +266,9 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 				continue
 			case errors.Is(err, kerr.CorruptMessage) && p.tail == nil:
 				r.bad = fmt.Errorf("the source cannot read offset %d: %w", p.next, err)
+			case errors.Is(err, kerr.UnsupportedVersion) && p.Chronik:
+				s.drop(p, errors.New("the topic has erased, closed or expiring keys; upgrade all nodes of this cluster to copy it"))
+				continue
 			case err != nil:
 				s.drop(p, fmt.Errorf("fetch offset %d from the source: %w", p.next, err))
 				continue

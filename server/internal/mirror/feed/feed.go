@@ -27,6 +27,8 @@ type Request struct {
 	// Cluster, if set, is the id that the source must have.
 	Cluster string        `json:"cluster,omitempty"`
 	Fence   *FenceRequest `json:"fence,omitempty"`
+	// Standby reports what the sender has purged.
+	Standby *Report `json:"standby,omitempty"`
 	// Stable asks for the last stable offsets. Decisions asks that Logs include those of package txncut.
 	Stable    bool `json:"stable,omitempty"`
 	Decisions bool `json:"decisions,omitempty"`
@@ -80,6 +82,8 @@ type Response struct {
 	Logs     []Changes `json:"logs,omitempty"`
 	Metadata *Metadata `json:"metadata,omitempty"` // nil if nothing has changed
 	Ends     Ends      `json:"ends,omitempty"`
+	// Reported is set if the source has stored Request.Standby, and still has the earlier reports.
+	Reported bool `json:"reported,omitempty"`
 	// Decisions is set if the source has honored Request.Decisions. Release 0.5.0 ignores it, and Request.Stable.
 	Decisions bool `json:"decisions,omitempty"`
 	Stable    Ends `json:"stable,omitempty"`

@@ -44,6 +44,8 @@ type Position struct {
 	Epoch     int32  `json:"epoch"` // of the last batch
 	// Written is when the last batch was written, in Unix milliseconds. No later tombstone is older.
 	Written int64 `json:"written"`
+	// Erased is the offset after the last erasure marker.
+	Erased int64 `json:"erased,omitempty"`
 	// Decisions is set if the records of Kafka's transactions are read too, as the decisions of package txncut.
 	Decisions bool `json:"decisions,omitempty"`
 }
@@ -165,6 +167,9 @@ func ReadChanges(ctx context.Context, log Reader, from Position, tombstonesLast 
 			c.Compacted = h.NextOffset()
 		}
 		c.Next, c.Epoch, c.Written = h.NextOffset(), h.LeaderEpoch, h.MaxTimestamp
+		if _, erases, _ := record.ParseErasure(batch); erases {
+			c.Erased = c.Next
+		}
 		if _, err := reader.Reset(batch, 0); err != nil || h.Control() {
 			return err
 		}

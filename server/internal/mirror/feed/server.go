@@ -42,6 +42,7 @@ type Server struct {
 	Catalog  *mirrors.Store
 	Security *security.Service
 	Logger   *slog.Logger
+	Now      func() time.Time
 	Open     func(*hosted.TopicEntry, *hosted.PartitionEntry) (*replica.Replica, error)
 	// Settle makes the live nodes apply the metadata up to an index, and returns what a planned promotion must wait for.
 	Settle func(ctx context.Context, index uint64) (busy []string, err error)
@@ -84,6 +85,11 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 		if res.Busy, err = s.fence(ctx, who, *req.Fence); err != nil {
 			return err
 		}
+	}
+	if req.Standby != nil {
+		_, known := s.Meta.Entry(spaces.Standbys, req.Standby.Cluster)
+		err := s.Register(ctx, req.Standby) // A full disk must not stop the copy.
+		res.Reported = known && err == nil
 	}
 	res.Decisions = req.Decisions && s.Meta.Allows(format.StandbyCuts) // Any node may get the next request.
 	if req.Stable && res.Decisions {

@@ -102,7 +102,7 @@ func TestRequestsOutlastASlowLinkButNotASilentOne(t *testing.T) {
 		if _, err := c.Describe(t.Context(), nil); err != nil {
 			t.Error(err)
 		}
-		if _, err := c.Fetch(t.Context(), 0, NewFetch(1)); err != nil {
+		if _, err := c.Fetch(t.Context(), 0, NewFetch(1, true)); err != nil {
 			t.Error(err)
 		}
 		began := time.Now()

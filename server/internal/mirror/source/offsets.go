@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server"
 )
 
 // Offsets are those of a partition's leader. They are valid if Err is nil.
@@ -166,8 +168,11 @@ func (c *Client) Sizes(ctx context.Context, broker int32, topics map[string][]Pa
 }
 
 // NewFetch returns a read_committed request without partitions and without a session.
-func NewFetch(maxBytes int32) *kmsg.FetchRequest {
+func NewFetch(maxBytes int32, erasures bool) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
+	if erasures { // Otherwise Chronik rejects the fetch of a topic with erased, closed or expiring keys.
+		req.UnknownTags.Set(server.StandbyTag, nil)
+	}
 	req.ReplicaID, req.IsolationLevel, req.SessionEpoch, req.MinBytes, req.MaxBytes = -1, ReadCommitted, -1, 1, maxBytes
 	return req
 }

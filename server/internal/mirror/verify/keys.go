@@ -7,7 +7,6 @@ import (
 	"errors"
 	"maps"
 
-	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -25,7 +24,7 @@ func (c *comparison) compareKeys(ctx context.Context) error {
 		var err error
 		c.result.Records = 0
 		for share := uint32(0); share < shares && err == nil; share++ {
-			err = c.compareShare(ctx, func(key partition.KeyHash) bool { return binary.BigEndian.Uint32(key[:])%shares == share })
+			err = c.compareShare(ctx, func(key record.KeyDigest) bool { return binary.BigEndian.Uint32(key[:])%shares == share })
 		}
 		if !errors.Is(err, errTooManyKeys) {
 			return err
@@ -33,15 +32,15 @@ func (c *comparison) compareKeys(ctx context.Context) error {
 	}
 }
 
-func (c *comparison) compareShare(ctx context.Context, inShare func(partition.KeyHash) bool) error {
-	keys := map[partition.KeyHash]values{}
+func (c *comparison) compareShare(ctx context.Context, inShare func(record.KeyDigest) bool) error {
+	keys := map[record.KeyDigest]values{}
 	local, remote := c.readers()
 	err := c.merge(ctx, local, remote, func(here, there *record.Record) error {
 		r := cmp.Or(here, there)
 		if r.Key == nil { // Kafka's compaction removes such a record, and Chronik's keeps it
 			return nil
 		}
-		key := partition.HashKey(r.Key)
+		key := record.DigestOf(r.Key)
 		if !inShare(key) {
 			return nil
 		}
@@ -63,7 +62,7 @@ func (c *comparison) compareShare(ctx context.Context, inShare func(partition.Ke
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(keys, func(_ partition.KeyHash, v values) bool {
+	maps.DeleteFunc(keys, func(_ record.KeyDigest, v values) bool {
 		c.result.Records += min(v.here, 1)
 		return v.here == v.there
 	})
@@ -78,21 +77,29 @@ func (c *comparison) compareShare(ctx context.Context, inShare func(partition.Ke
 	if err == nil {
 		err = forgetRewritten(ctx, keys, local, c.target.Log.Offsets().LastStable)
 	}
+	if err == nil && len(keys) > 0 {
+		err = c.erased.readMarkers(ctx)
+	}
+	for _, key := range c.erased.markers.Keys() {
+		if v := keys[key.Digest]; max(v.here, v.there) <= key.Offset {
+			delete(keys, key.Digest)
+		}
+	}
 	return cmp.Or(err, firstDifference(keys))
 }
 
-func forgetRewritten(ctx context.Context, keys map[partition.KeyHash]values, r reader, end int64) error {
+func forgetRewritten(ctx context.Context, keys map[record.KeyDigest]values, r reader, end int64) error {
 	for len(keys) > 0 {
 		rec, err := r.next(ctx, end)
 		if rec == nil || err != nil {
 			return err
 		}
-		delete(keys, partition.HashKey(rec.Key))
+		delete(keys, record.DigestOf(rec.Key))
 	}
 	return nil
 }
 
-func firstDifference(keys map[partition.KeyHash]values) error {
+func firstDifference(keys map[record.KeyDigest]values) error {
 	var first values
 	for _, v := range keys {
 		if first == (values{}) || max(v.here, v.there) < max(first.here, first.there) {

@@ -94,6 +94,8 @@ type sourceReader struct {
 	window  source.Window
 	records []*kgo.Record
 	rec     record.Record
+	// markers, if set, makes the reader collect erasure markers, including those behind an open transaction.
+	markers *record.Erasures
 }
 
 // retrying calls attempt with a known leader until it succeeds, or the source has been failing for too long.
@@ -168,7 +170,10 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	for _, t := range r.target.Throttles {
 		size = t.Limit(size)
 	}
-	req := source.NewFetch(int32(size))
+	req := source.NewFetch(int32(size), true)
+	if r.markers != nil {
+		req.IsolationLevel = 0
+	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.target.Topic, TopicID: r.topicID, Partitions: []kmsg.FetchRequestTopicPartition{
 		source.NewFetchPartition(r.target.Number, r.leader.Epoch, r.offset, int32(size)),
 	}}}
@@ -201,9 +206,36 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	case fetched.Err != nil: // the next fetch reports it, if it is in the range
 		next = fetched.Records[len(fetched.Records)-1].Offset + 1
 	}
+	r.collectMarkers(p.RecordBatches)
 	applyWrapperTimes(p.RecordBatches, fetched.Records)
 	r.records, r.offset = fetched.Records, next
 	return nil
+}
+
+func (r *sourceReader) collectMarkers(batches []byte) {
+	for r.markers != nil {
+		batch, rest, err := record.Split(batches)
+		if err != nil { // A response may end inside a batch.
+			return
+		}
+		if e, ok, _ := record.ParseErasure(batch); ok {
+			h, _ := record.ParseHeader(batch) // It was just parsed.
+			r.markers.Add(h.BaseOffset, &e)
+		}
+		batches = rest
+	}
+}
+
+// readMarkers continues to the end of the source's log. It reads nothing from another broker than Chronik.
+func (r *sourceReader) readMarkers(ctx context.Context) error {
+	if !r.target.Chronik {
+		return nil
+	}
+	there, err := r.offsets(ctx)
+	for err == nil && r.offset < there.End {
+		err = r.retrying(ctx, func() error { return r.fetch(ctx) })
+	}
+	return err
 }
 
 // decompressor also reads LZ4 in message format 0, whose frame header has a wrong checksum (KIP-57).

@@ -3,6 +3,7 @@ package verify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -37,6 +38,8 @@ type Target struct {
 	Range mirrorspec.Range
 	// Compacted compares only the latest value of each key, and the offsets that both sides still have.
 	Compacted bool
+	// Chronik leaves out the records that only one side has purged, if the source has their erasure marker.
+	Chronik bool
 	// MinEpoch excludes the source's deposed leaders, whose logs may be shorter.
 	MinEpoch int32
 	// MaxKeys limits the keys in memory, above which the partition is read several times. Zero selects the default.
@@ -79,6 +82,7 @@ type comparison struct {
 	client *source.Client
 	target *Target
 	result mirrorspec.Verification
+	erased *sourceReader // of the markers; it reads only if the sides differ
 }
 
 func (c *comparison) readers() (*localReader, *sourceReader) {
@@ -95,6 +99,8 @@ func (c *comparison) run(ctx context.Context) error {
 	want := c.target.Range
 	c.result.To = min(want.To, there.Stable)
 	c.result.From = min(max(want.From, there.Start, c.target.Log.Offsets().LogStart), c.result.To)
+	_, c.erased = c.readers()
+	c.erased.markers = new(record.Erasures)
 	if c.target.Compacted {
 		err = c.compareKeys(ctx)
 	} else {
@@ -125,6 +131,11 @@ func (c *comparison) compareAll(ctx context.Context) error {
 	sum := digest{hash: sha256.New()}
 	local, remote := c.readers()
 	err := c.merge(ctx, local, remote, func(here, there *record.Record) error {
+		if here == nil || there == nil {
+			if erased, err := c.isErased(ctx, cmp.Or(here, there)); erased || err != nil {
+				return err
+			}
+		}
 		switch {
 		case here == nil:
 			return differs(there.Offset, "the record at offset %d is missing here", there.Offset)
@@ -139,6 +150,15 @@ func (c *comparison) compareAll(ctx context.Context) error {
 		c.result.SHA256 = hex.EncodeToString(sum.hash.Sum(nil))
 	}
 	return err
+}
+
+func (c *comparison) isErased(ctx context.Context, r *record.Record) (bool, error) {
+	if c.erased.markers.Covers(r.Key, r.Offset) {
+		return true, nil
+	}
+	c.erased.offset = max(c.erased.offset, r.Offset)
+	err := c.erased.readMarkers(ctx)
+	return c.erased.markers.Covers(r.Key, r.Offset), err
 }
 
 // merge visits the offsets at which either side has a record. If both have one, they must be equal.

@@ -14,6 +14,7 @@
 //	Job, DeadJobs            an operator looks at records
 //	Cancel, MakeDue, Resend  or changes one of them
 //	Redrive, Purge           or many
+//	Erase                    a record's key is erased
 //	StoreLocks               the leader is about to change
 //	Flush, Stored            changes are written as pages, from which Load restores the state
 //

@@ -25,6 +25,7 @@ type outcomes struct {
 	// that no two deliveries have the same identity.
 	lostRedrives uint16
 	resendLease  uint64 // the last lease before the latest resend
+	erased       int64  // see State.Erased
 
 	plainFrom int64  // from here on, a record that is accepted at its first delivery needs no note
 	notedEnd  int64  // below it, such a record needs one anyway; it is not stored

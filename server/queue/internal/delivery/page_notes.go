@@ -26,6 +26,9 @@ func (o *outcomes) encode() (b []byte) {
 	for _, s := range o.purged {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.first)), uint64(s.end-s.first))
 	}
+	if o.erased > 0 {
+		b = binary.AppendUvarint(b, uint64(o.erased))
+	}
 	return b
 }
 
@@ -36,6 +39,9 @@ func readOutcomes(r *binread.Reader) outcomes {
 	for range r.UvarintMax(maxSpans) {
 		first := offset()
 		o.purged = append(o.purged, span{first, first + int64(r.UvarintMax(uint64(maxOffset-first)))})
+	}
+	if r.Len() > 0 {
+		o.erased = offset()
 	}
 	return o
 }

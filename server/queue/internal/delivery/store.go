@@ -126,6 +126,7 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 	}
 	s.store.frontier, s.blank = s.next, s.next == 0
 	s.outcomes.restart(s.next, s.lease)
+	s.outcomes.erased = min(s.outcomes.erased, session.LogEnd)
 	s.outcomes.update()
 	s.reindex()
 	return s, nil

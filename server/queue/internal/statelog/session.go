@@ -61,6 +61,9 @@ func (s *Session) Write(ctx context.Context, pages []Page) error {
 	return nil
 }
 
+// Partition returns the partition that has the state, in a topic with so many.
+func (s *Session) Partition(count int32) int32 { return partitionOf(s.route, count) }
+
 func (s *Session) send(ctx context.Context, q *request) (r response, err error) {
 	q.key, q.head = s.key, s.head
 	err = s.store.router.DoFunc(ctx, s.route, func(node server.NodeID) (err error) {

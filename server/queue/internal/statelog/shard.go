@@ -42,7 +42,10 @@ func newStateShard(l *shard.Log) *stateShard { return &stateShard{log: l, states
 func (s *stateShard) Replay() shard.Replay { return s }
 
 // Batch implements shard.Replay.
-func (s *stateShard) Batch(_ []byte, _ *record.Header, r *record.Reader) error {
+func (s *stateShard) Batch(_ []byte, h *record.Header, r *record.Reader) error {
+	if h.Control() { // an erasure marker
+		return nil
+	}
 	return s.states.Replay(r)
 }
 

@@ -144,6 +144,37 @@ func (t *Table) Trim(id [16]byte, limit int) {
 	}
 }
 
+// Erasure names records of a queue's partition. Job.Offset is unused.
+type Erasure struct {
+	Queue   [16]byte
+	Job     Job
+	Offsets []int64 // in order
+}
+
+// Erase forgets the attempts of some records, and returns the other offsets of that partition that have any, in order.
+func (t *Table) Erase(e *Erasure) (offsets []int64) {
+	var kept []*Attempt
+	erased := false
+	t.each(e.Queue, func(a *Attempt) {
+		own := a.TopicID == e.Job.TopicID && a.Partition == e.Job.Partition
+		if _, found := slices.BinarySearch(e.Offsets, a.Offset); own && found {
+			erased = true
+			return
+		}
+		if kept = append(kept, a); own {
+			offsets = append(offsets, a.Offset)
+		}
+	})
+	if erased { // The others are added again, because their slots must be consecutive.
+		t.Trim(e.Queue, 0)
+		for _, a := range kept {
+			t.Add(a)
+		}
+	}
+	slices.Sort(offsets)
+	return slices.Compact(offsets)
+}
+
 func (t *Table) each(id [16]byte, visit func(*Attempt)) {
 	if q := t.queues[id]; q != nil {
 		for _, r := range [...]ring{q.failed, q.succeeded} {

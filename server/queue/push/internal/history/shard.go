@@ -39,8 +39,8 @@ func newTableShard(l *shard.Log) *tableShard {
 func (s *tableShard) Replay() shard.Replay { return s }
 
 // Batch implements shard.Replay.
-func (s *tableShard) Batch(_ []byte, _ *record.Header, r *record.Reader) error {
-	for rec := (record.Record{}); r.Next(&rec); {
+func (s *tableShard) Batch(_ []byte, h *record.Header, r *record.Reader) error {
+	for rec := (record.Record{}); !h.Control() && r.Next(&rec); {
 		if err := s.replay.Apply(rec.Key, rec.Value); err != nil {
 			return fmt.Errorf("record at offset %d: %w", rec.Offset, err)
 		}

@@ -68,15 +68,17 @@ type Store struct {
 	senders  sync.WaitGroup
 }
 
-// request is sent to the leader of a partition. It has either Add or List.
+// request is sent to the leader of a partition. It has one of Add, List and Erase.
 type request struct {
 	Partition int32
-	Add       []byte          `json:",omitempty"` // encoded attempts
-	List      *attempts.Query `json:",omitempty"`
+	Add       []byte            `json:",omitempty"` // encoded attempts
+	List      *attempts.Query   `json:",omitempty"`
+	Erase     *attempts.Erasure `json:",omitempty"`
 }
 
 type response struct {
-	Attempts []byte `json:",omitempty"`
+	Attempts []byte  `json:",omitempty"`
+	Offsets  []int64 `json:",omitempty"`
 }
 
 // Start returns a Store. The first attempt creates the topic.
@@ -151,6 +153,20 @@ func (s *Store) List(ctx context.Context, q attempts.Query) ([]attempts.Attempt,
 	return attempts.Decode(res.Response.Attempts)
 }
 
+// Erase is attempts.Table.Erase.
+func (s *Store) Erase(ctx context.Context, e attempts.Erasure) ([]int64, error) {
+	if !s.exists() {
+		return nil, nil
+	}
+	res, err := s.router.Do(ctx, route.Call[request]{
+		Key: string(e.Queue[:]), Request: &request{Partition: partitionOf(e.Queue), Erase: &e}, Timeout: callTimeout,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("erase webhook attempts: %w", err)
+	}
+	return res.Response.Offsets, nil
+}
+
 // send makes one request to store a batch. It creates the topic if necessary.
 func (s *Store) send(ctx context.Context, p int32, batch []byte) error {
 	creation, cancel := context.WithTimeout(ctx, server.FailoverTime)
@@ -183,6 +199,11 @@ func (s *Store) handle(ctx context.Context, q *request) (response, error) {
 	}
 	if q.List != nil {
 		return response{Attempts: sh.list(q.List)}, sh.log.CheckLeader(ctx)
+	}
+	if q.Erase != nil {
+		var res response
+		err := sh.change(ctx, func(t *attempts.Table) { res.Offsets = t.Erase(q.Erase) })
+		return res, err
 	}
 	batch, err := attempts.Decode(q.Add)
 	if err != nil {

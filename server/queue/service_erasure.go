@@ -1,0 +1,104 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// ErasureOptions are what queues need to remove the data of erased keys.
+type ErasureOptions struct {
+	// Erase is server.Broker.EraseDigests.
+	Erase func(ctx context.Context, topic string, p int32, keys []record.KeyDigest, purge bool) (int64, error)
+	// Attempts removes a queue's webhook attempts for some offsets of a partition, and returns the offsets
+	// that still have attempts, in order. Optional.
+	Attempts func(ctx context.Context, queue ID, p Partition, remove []int64) ([]int64, error)
+	// Holders returns the places that have yet to purge the markers of a topic.
+	Holders func(context.Context, server.Topic, server.Erasure) ([]server.Holder, error)
+}
+
+// markerRequest asks a partition's leader for the offset after its last marker with purgeKey, or 0.
+type markerRequest struct {
+	Topic string
+	Index int32
+}
+
+// ErasureHolders implements api.ErasureHolders. A queue that cannot respond is a holder.
+func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.Erasure) (holders []server.Holder, _ error) {
+	if err := s.Sync(ctx); err != nil {
+		return nil, err
+	}
+	var letters []string
+	for _, q := range s.List() {
+		if !slices.Contains(q.Settings.Topics, t.Name) {
+			continue
+		}
+		letters = append(letters, q.Settings.DeadLetterTopic)
+		for _, i := range slices.Sorted(maps.Keys(e.Markers)) {
+			response, err := s.sendJobs(ctx, q, &placedPartition{Partition: Partition{q.Name, t.ID, i}, topic: t}, jobRequest{Erased: true})
+			detail := "the queue has yet to remove its data about the key's jobs"
+			if err != nil {
+				detail += ": " + err.Error()
+			} else if response.Failure != "" {
+				detail += ": " + response.Failure
+			}
+			if err != nil || response.Count <= e.Markers[i] {
+				holders = append(holders, server.Holder{Kind: domain.HolderQueue, Name: q.Name, Partition: &i, Detail: detail})
+			}
+		}
+	}
+	if len(holders) > 0 || len(letters) == 0 {
+		return holders, nil
+	}
+	if err := s.Sync(ctx); err != nil { // The queues may just have written a topic's first marker.
+		return nil, err
+	}
+	for _, name := range purgedTopics(letters...) {
+		holders = append(holders, s.purgeHolders(ctx, name, e)...)
+	}
+	return holders, nil
+}
+
+// purgeHolders returns the places that have not completed the last purge that any queue has requested of a topic.
+func (s *Service) purgeHolders(ctx context.Context, name string, e server.Erasure) []server.Holder {
+	t, err := s.o.Cluster.Topic(name)
+	if err != nil || !s.o.Cluster.TopicLimits(t).Erases {
+		return nil
+	}
+	e.Purge, e.Markers = true, map[int32]int64{}
+	for i := int32(0); i < t.Partitions && err == nil; i++ {
+		var response controlResponse
+		response, err = s.sendToLeader(ctx, &placedPartition{Partition: Partition{TopicID: t.ID, Index: i}, topic: t}, &controlRequest{Marker: &markerRequest{name, i}})
+		if response.Marker > 0 {
+			e.Markers[i] = response.Marker - 1
+		}
+	}
+	var holders []server.Holder
+	if err == nil && len(e.Markers) > 0 {
+		holders, err = s.o.Erasure.Holders(ctx, t, e)
+	}
+	if err != nil {
+		holders = []server.Holder{{Kind: domain.HolderQueue, Detail: err.Error()}}
+	}
+	for i := range holders {
+		holders[i].Detail = fmt.Sprintf("topic %s has data about the key's jobs: %s", name, holders[i].Detail)
+	}
+	return holders
+}
+
+func (l *Leader) lastPurge(ctx context.Context, r *markerRequest) (end int64, _ error) {
+	offsets, err := l.logs.Offsets(r.Topic, r.Index)
+	for from := offsets.LogStart; err == nil && from < offsets.HighWatermark; {
+		var set *record.Erasures
+		set, from, err = l.logs.Erasures(ctx, r.Topic, r.Index, from, offsets.HighWatermark)
+		if err == nil && set.Len() > 0 && set.Keys()[0].Digest == purgeKey() {
+			end = set.Keys()[0].Offset + 1
+		}
+	}
+	return end, err
+}

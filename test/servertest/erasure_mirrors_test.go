@@ -1,0 +1,132 @@
+package servertest
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+func wantKeyValues(t *testing.T, n *Node, topic, key, want string) {
+	t.Helper()
+	var page readPage
+	call(t, n, "GET /v1/topics/"+topic+"/records?from=earliest&key="+key, "").want(t, http.StatusOK).decode(t, &page)
+	if page.values() != want {
+		t.Errorf("key %s of %s has %q, want %q", key, topic, page.values(), want)
+	}
+}
+
+func TestMirrorCarriesErasuresAndClosedStreams(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, nil)
+	createSourceTopic(t, source, "table", 1, map[string]string{"cleanup.policy": "compact"})
+	for _, topic := range []string{"t", "table"} {
+		produce(t, source, topic+"?key=ada", "SECRET")
+		produce(t, source, topic+"?key=bob", "kept")
+	}
+	produce(t, source, "t?key=chat&close=true", "bye")
+	createMirror(t, n, mirrorSettings([]*Node{source}, "t*"))
+	awaitCopied(t, source, n, "t")
+	awaitCopied(t, source, n, "table")
+	pauseMirror(t, n)
+	for _, topic := range []string{"t", "table"} {
+		awaitProgress(t, source, requestErasure(t, source, topic+"/records?key=ada&purge=true"), erasureDone)
+	}
+	wantVerified(t, n) // Only the source has purged.
+	resumeMirror(t, n, false)
+	awaitCopied(t, source, n, "t")
+	wantKeyValues(t, n, "t", "ada", "")
+	wait.UntilState(t, "the mirror's purge", func() (bool, any) { return filesWithText("SECRET", n) == nil, filesWithText("SECRET", n) })
+	wantVerified(t, n)
+
+	produce(t, source, "t?key=timed&ttl=1s", "expires")
+	awaitCopied(t, source, n, "t")
+	source.Kill()
+	beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+	awaitPromotion(t, n, "complete")
+	wantProblem(t, call(t, n, "POST /v1/topics/t/records?key=chat", "more"), http.StatusConflict, "stream_closed")
+	wait.Until(t, "the expiry", func() bool {
+		return !strings.Contains(string(call(t, n, "GET /v1/topics/t/records?from=earliest&key=timed", "").body), `"expires"`)
+	})
+	wantKeyValues(t, n, "t", "bob", "kept")
+}
+
+// Release 0.5.0 would turn a marker into a hole.
+func TestOlderMirrorCannotFetchErasures(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	createSourceTopic(t, n, "t", 1, nil)
+	produce(t, n, "t?key=ada", "first")
+	old := kafkaClient(t, []*Node{n}, kgo.ClientID("chronik-mirror"), kgo.ConsumeTopics("t"))
+	if fetches := old.PollFetches(t.Context()); fetches.NumRecords() != 1 {
+		t.Fatalf("before the erasure: %v", fetches.Errors())
+	}
+	requestErasure(t, n, "t/records?key=ada")
+	produce(t, n, "t?key=ada", "second")
+	if fetches := old.PollFetches(t.Context()); fetches.NumRecords() != 0 || fetches.Err() != kerr.UnsupportedVersion {
+		t.Errorf("after the erasure: %d records, %v", fetches.NumRecords(), fetches.Errors())
+	}
+}
+
+func TestErasureWaitsForAStandby(t *testing.T) {
+	source, n := startStandby(t)
+	id := n.Broker.Cluster().ClusterID
+	produce(t, source, "t?key=ada", "SECRET")
+	produce(t, source, "t?key=bob", "other")
+	awaitStandby(t, n)
+	n.Kill()
+	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
+	wait.Until(t, "the source's purge", func() bool { return filesWithText("SECRET", source) == nil })
+	source.Restart()
+	awaitProgress(t, source, progress, "chronik cluster forget-standby "+id)
+	n.Restart()
+	awaitProgress(t, source, progress, erasureDone)
+	if files := filesWithText("SECRET", n); files != nil {
+		t.Errorf("the erasure is done, but these files have its data: %q", files)
+	}
+	wantVerified(t, n)
+
+	n.Kill()
+	progress = requestErasure(t, source, "t/records?key=bob&purge=true")
+	awaitProgress(t, source, progress, id)
+	if err := checked(t, source).ForgetStandby(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+	awaitProgress(t, source, progress, erasureDone)
+}
+
+func TestErasureAfterAFailoverReachesTheFormerSource(t *testing.T) {
+	old, n := startStandby(t)
+	createSourceTopic(t, old, "lost", 1, nil)
+	produce(t, old, "t?key=ada", "SECRET-copied")
+	produce(t, old, "lost?key=bob", "copied")
+	pauseStandby(t, n)
+	produce(t, old, "t?key=ada", "SECRET-uncopied")
+	requestErasure(t, old, "lost/records?key=bob&purge=true")
+	wait.Until(t, "the purge", func() bool { return len(values(t, old, "lost", 0, "")) == 0 })
+
+	promoteStandby(t, n, true)
+	progress := requestErasure(t, n, "t/records?key=ada&purge=true")
+	awaitProgress(t, n, progress, old.Broker.Cluster().ClusterID)
+	createMirror(t, old, standbySettings(true, n))
+	m := awaitStandby(t, old)
+	if !slices.Contains(m.SetAside, "the source may lack the last erasures of topic lost; repeat them there") {
+		t.Errorf("the failback reports %q", m.SetAside)
+	}
+	wantVerified(t, old)
+	wantKeyValues(t, old, "t", "ada", "")
+	awaitStandby(t, old)
+	awaitProgress(t, n, progress, "without uncopied.* topics")
+	if got := setAside(t, old, m, "t"); got != "SECRET-uncopied" {
+		t.Errorf("%q is set aside", got)
+	}
+	awaitProgress(t, n, progress, erasureDone)
+	wait.UntilState(t, "the files", func() (bool, any) { return filesWithText("SECRET", old, n) == nil, filesWithText("SECRET", old, n) })
+}
