@@ -122,6 +122,7 @@ func (c *objectCopy) copyObject(ctx context.Context, k logobject.Key, content []
 	}
 	err := logobject.Scan(download, k, func(batch []byte, h *record.Header) (err error) {
 		if h.NextOffset() > c.next && h.BaseOffset < c.end {
+			batch = logobject.ClipGap(batch, h, c.next, c.end)
 			c.next = h.NextOffset()
 			_, err = c.w.Write(batch)
 		}

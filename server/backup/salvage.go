@@ -211,6 +211,7 @@ func (s *objectSalvage) copyPart(ctx context.Context, k logobject.Key, o *salvag
 					s.w.doubt(max(k.First, s.log.Start), min(k.Next, s.log.Boundary),
 						"the objects before a missing one may be from another copy of the log, which lacks records or has outdated ones")
 				}
+				batch = logobject.ClipGap(batch, &h, s.w.next, s.log.Boundary)
 				err = s.w.add(batch, &h, run.Footer)
 			}
 			if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/spec/loss"
 	"github.com/chroniklog/chronik/storage/record"
@@ -370,6 +371,9 @@ func (l *logTaking) write(batches []byte, end int64) error {
 		h, err := record.ParseHeader(batch)
 		if err == nil {
 			err = record.CheckCRC(batch)
+		}
+		if err == nil {
+			batch = logobject.ClipGap(batch, &h, l.next, end)
 		}
 		switch {
 		case err != nil:

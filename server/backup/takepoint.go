@@ -55,6 +55,8 @@ type PointOptions struct {
 	Pack func(context.Context)
 	// Deleted, unless nil, lists the deleted topics that no point has yet, the oldest first.
 	Deleted func() []DeletedTopic
+	// KeyUses, unless nil, returns a topic's value for restorepoint.Point.KeyUses.
+	KeyUses func(topicID string) uint8
 }
 
 // pointTaking is what a restore point adds to a backup.
@@ -220,6 +222,9 @@ func (t *taking) publishPoint(ctx context.Context) error {
 			continue
 		}
 		p.Topics = append(p.Topics, topic.Name)
+		if t.point.KeyUses != nil {
+			p.SetKeyUses(topic.ID, t.point.KeyUses(topic.ID))
+		}
 		for _, l := range topic.logs {
 			p.Logs[l.log.objectDir()] = l.objects()
 			if l.uploaded.InPacks {

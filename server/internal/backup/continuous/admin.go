@@ -58,7 +58,7 @@ func (s *Service) report() (r report) {
 		r.Verification = s.describeVerification(verified, *r.State)
 		r.Verification.Error = text(progress.Err)
 	}
-	r.Failure = text(cmp.Or(during("create a restore point", c.pointErr), c.bindErr, c.claimErr, verified.checkEmptied(), c.sweepErr,
+	r.Failure = text(cmp.Or(during("create a restore point", c.pointErr), c.bindErr, c.claimErr, verified.checkEmptied(), c.sweepErr, c.erasureErr,
 		s.checkContent(verified), progress.Inspecting, during("verify the backup", progress.Err)))
 	if retired == 0 {
 		c.retiredErr = nil

@@ -69,7 +69,15 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	if err != nil {
 		return explainAttach(dir, err)
 	}
+	if len(p.KeyUses) > 0 {
+		if err := s.meta.RequireFormat(ctx, format.Erasures, server.ErrNodeState); err != nil {
+			return err
+		}
+	}
 	if err := begin(); err != nil {
+		return err
+	}
+	if err := s.restorer.AttachKeyUses(ctx, p.KeyUses); err != nil {
 		return err
 	}
 	if err := dir.Take(ctx, id); err != nil {

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"math"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
@@ -11,6 +12,18 @@ import (
 type pointNeeds struct {
 	logs   map[string][]logNeed // by directory
 	points map[string]readPoint // by key
+	ends   map[string][]logEnd  // by directory, also for the logs that need no object
+}
+
+// logEnd is the restorepoint.Log.Boundary of some points.
+type logEnd struct{ boundary, newest int64 }
+
+// newestBoundary returns the highest offset if no point has the directory.
+func (n *pointNeeds) newestBoundary(dir string) int64 {
+	if ends := n.ends[dir]; len(ends) > 0 {
+		return ends[len(ends)-1].boundary
+	}
+	return math.MaxInt64
 }
 
 type logNeed struct {
@@ -25,12 +38,17 @@ type readPoint struct {
 }
 
 func newPointNeeds() *pointNeeds {
-	return &pointNeeds{logs: map[string][]logNeed{}, points: map[string]readPoint{}}
+	return &pointNeeds{logs: map[string][]logNeed{}, points: map[string]readPoint{}, ends: map[string][]logEnd{}}
 }
 
 func (n *pointNeeds) add(p *restorepoint.Point, other bool) {
 	n.points[p.Key()] = readPoint{other, p.DataBytes()}
 	for dir, l := range p.Logs {
+		if ends := n.ends[dir]; n.newestBoundary(dir) == l.Boundary {
+			ends[len(ends)-1].newest = max(ends[len(ends)-1].newest, p.Number)
+		} else {
+			n.ends[dir] = append(ends, logEnd{l.Boundary, p.Number})
+		}
 		list, need := n.logs[dir], logNeed{Ref: l.Ref, newest: p.Number}
 		if l.Identity != nil {
 			copy(need.copy[:], l.Sums)
@@ -52,6 +70,12 @@ func (n *pointNeeds) dropExpired(listed []restorepoint.ID) {
 		}
 	}
 	n.points = points
+	for dir, ends := range n.ends {
+		n.ends[dir] = slices.DeleteFunc(ends, func(end logEnd) bool { return len(listed) == 0 || end.newest < listed[0].Number })
+		if len(n.ends[dir]) == 0 {
+			delete(n.ends, dir)
+		}
+	}
 	for dir, list := range n.logs {
 		n.logs[dir] = slices.DeleteFunc(list, func(need logNeed) bool { return len(listed) == 0 || need.newest < listed[0].Number })
 		if len(n.logs[dir]) == 0 {

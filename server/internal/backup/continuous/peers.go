@@ -34,6 +34,7 @@ type request struct {
 	Confirm storestatus.Change `json:"confirm,omitempty"`
 	Retired *retiredTopic      `json:"retired,omitempty"`
 	Stop    *stopRequest       `json:"stop,omitempty"`
+	Markers []uploader.Markers `json:"markers,omitempty"`
 	// IfChanged accepts the newest Point if nothing has changed since.
 	IfChanged bool `json:"if_changed,omitempty"`
 }
@@ -45,7 +46,8 @@ type response struct {
 	Pass      storestatus.RequestedPass `json:"pass,omitzero"`
 	Report    report                    `json:"report,omitzero"`
 	Logs      []hosted.RetiredLog       `json:"logs,omitempty"`
-	Last      bool                      `json:"last,omitempty"` // see BeginStop
+	Markers   []uploader.Markers        `json:"markers,omitempty"` // those that have changed
+	Last      bool                      `json:"last,omitempty"`    // see BeginStop
 	Error     string                    `json:"error,omitempty"`
 	Code      uint8                     `json:"code,omitempty"`
 }
@@ -94,6 +96,8 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		err = storestatus.ErrNotConfigured
 	case req.Upload != nil:
 		res.Uploaded, err = s.serveUpload(ctx, *req.Upload)
+	case len(req.Markers) > 0:
+		res.Markers = s.serveMarkers(ctx, req.Markers)
 	case req.Restore != "":
 		res.Restore, err = s.restores.Describe(req.Restore)
 	case req.Verify:

@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 const (
@@ -64,12 +65,15 @@ type scheduler struct {
 	swept              *sweptLogs        // nil if the next sweep must list everything
 	undeleted          []rewrite         // whose old packs remain
 	newPacks           int               // since they were last merged
+	erasing            map[plog.ID]*erasing
+	erasuresDue        time.Time
 
 	// Guarded by Service.mu:
 	requested          *pointRequest // shared by all clients that wait for the next point
 	progress           *storestatus.Progress
 	pointErr, sweepErr error
 	bindErr, claimErr  error
+	erasureErr         error
 	retiredErr         error // of a deleted topic that the last point has left out
 }
 
@@ -144,6 +148,7 @@ func (c *scheduler) run(ctx context.Context) {
 		if time.Now().After(c.sweepDue) && !c.meta.RestoreInProgress() { // an attached point may have expired
 			c.runSweep(ctx)
 		}
+		c.runErasures(ctx)
 		c.runPackMerge(ctx)
 		select {
 		case <-ctx.Done():
@@ -356,7 +361,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 			return nil, nil, err
 		}
 		o.Deleted = func() []backup.DeletedTopic { return source.deletedTopics(ctx) }
-		o.Pack = source.pack
+		o.Pack, o.KeyUses = source.pack, source.keyUses
 		p, err := backup.TakePoint(ctx, source, o)
 		failure, ok := errors.AsType[restorepoint.PartitionError](err)
 		if o.AllowStale || !ok || !retry.Sleep(ctx, wait) {

@@ -10,6 +10,8 @@
 //
 // A point also has the last records of deleted topics (retired.go), and a stopping cluster waits for one (stop.go).
 //
+// Between sweeps, the controller has erased records removed from the objects (erasure.go), and records the progress (erased.go).
+//
 // The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
 // A restored cluster can take over the objects of its predecessor (attach.go).
 package continuous
@@ -145,7 +147,7 @@ func New(o Options) *Service {
 		s.metrics, s.indexes = newMetrics(), logstore.NewIndexes()
 		s.root = o.Store.Metered(s.metrics.observe, o.Bandwidth)
 		s.reader = remoteread.New(remoteread.Options{
-			Store: readerStore{s.directory}, Indexes: s.indexes, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
+			Store: readerStore{s.directory}, Indexes: s.indexes, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed, Erased: s.erasedTo,
 			Check: func(ctx context.Context) error {
 				return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.directory().Store))
 			},
@@ -181,7 +183,7 @@ func (s *Service) Start() {
 	}
 	s.uploader = uploader.New(uploader.Options{
 		Directory: s.directory, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
-		Check: s.check, Indexes: s.indexes, MayPack: s.mayPack, OnlyTiered: func() bool { return s.policy().PointInterval == 0 },
+		Check: s.check, Indexes: s.indexes, MayPack: s.mayPack, Erased: s.erasedTo, OnlyTiered: func() bool { return s.policy().PointInterval == 0 },
 	})
 	s.metrics.register(s)
 	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })

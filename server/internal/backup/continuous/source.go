@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
@@ -269,6 +270,14 @@ func (s *source) send(ctx context.Context, req uploader.Request) (none restorepo
 			return *res.Uploaded, nil
 		}
 	}
+}
+
+// keyUses implements backup.PointOptions.KeyUses.
+func (s *source) keyUses(topicID string) uint8 {
+	if t := s.replicas.Cache().TopicByID(server.TopicID(uuid.MustParse(topicID))); t != nil {
+		return uint8(t.KeyUses & (topicmeta.KeysErased | topicmeta.KeysEnd))
+	}
+	return 0
 }
 
 func (*source) GroupPartition(group string, n int32) int32 { return coordinator.PartitionOf(group, n) }

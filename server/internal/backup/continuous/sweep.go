@@ -140,6 +140,11 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	if err := c.purgePacks(ctx, w); err != nil {
 		return err
 	}
+	if w.merge != nil {
+		if err := cmp.Or(c.sweepKeyLists(ctx, w, logobject.Root), c.forgetErased(ctx)); err != nil {
+			return err
+		}
+	}
 	dataBytes, err := c.sweepPointData(ctx, w, st)
 	if err != nil {
 		return err

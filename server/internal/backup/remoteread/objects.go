@@ -163,7 +163,7 @@ func (r *Reader) readSmall(ctx context.Context, o object) (c chunk, err error) {
 		r.buffers.put(c.data)
 		return chunk{}, cmp.Or(err, r.invalidFooter(o))
 	}
-	if logobject.Sum(o.key.ParentSum, c.data[:c.footer.BatchBytes]) != o.key.Sum {
+	if logobject.Sum(o.key.ParentSum, c.data[:c.footer.BatchBytes]) != o.key.ContentSum() {
 		c.damaged = []int{0}
 	}
 	return c, nil

@@ -39,7 +39,7 @@ const (
 	logInterval = 10 * time.Second
 )
 
-// Options are all required.
+// Options are required unless noted.
 type Options struct {
 	Store   logstore.Store
 	Indexes *logstore.Indexes
@@ -49,6 +49,8 @@ type Options struct {
 	Check func(context.Context) error
 	// Failed counts a read that has failed. damaged is false if a retry may succeed.
 	Failed func(damaged bool)
+	// Erased, unless nil, returns the offset below which the erasure markers of a log were applied to its objects.
+	Erased func(plog.ID) int64
 }
 
 // Reader is safe for concurrent use. It implements replica.RemoteReader.
@@ -165,7 +167,7 @@ func (r *Reader) explain(q *replica.RemoteRead, err error) error {
 
 // locate returns the objects that have an offset of the range.
 func (r *Reader) locate(ctx context.Context, q *replica.RemoteRead, offset int64) ([]object, error) {
-	span, rng := spanAt(q, offset), q.Range
+	span, rng := r.spanAt(q, offset), q.Range
 	e, err := r.spans.get(ctx, newDownload(r, span, firstPageKeys*objectBytes, func(ctx context.Context) (listedSpan, int64, error) {
 		l, err := r.listSpan(ctx, span, rng)
 		return l, int64(cap(l.objects)) * objectBytes, err
@@ -284,13 +286,13 @@ func (r *Reader) withObjects(ctx context.Context, q *replica.RemoteRead, read fu
 		if !ok || moves == maxMoves {
 			return r.failed(q, objects, err)
 		}
-		r.spans.forget(spanAt(q, q.From), vanished.at)
+		r.spans.forget(r.spanAt(q, q.From), vanished.at)
 	}
 }
 
 func (r *Reader) failed(q *replica.RemoteRead, objects []object, err error) error {
 	if !errors.Is(err, remotelog.ErrDownloading) && !errors.Is(err, errSlow) && !errors.Is(err, errBusy) {
-		r.spans.distrust(spanAt(q, q.From))
+		r.spans.distrust(r.spanAt(q, q.From))
 		for _, o := range objects {
 			r.footers.distrust(o)
 		}
@@ -377,7 +379,7 @@ func (r *Reader) prefetch(read *replica.RemoteRead, offset int64, chunks int) {
 		}
 		left -= smallPerChunk
 		if err != nil {
-			offset = spanAt(&q, offset).link.Next
+			offset = r.spanAt(&q, offset).link.Next
 			continue
 		}
 		o, f, err := r.open(ctx, &q, objects)

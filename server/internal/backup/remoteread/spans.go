@@ -22,7 +22,7 @@ const (
 	firstPageKeys   = 32
 	pageKeys        = 1000
 	maxAlternatives = 8
-	objectBytes     = 104 // in memory
+	objectBytes     = 112 // in memory
 	// Adjacent spans share a listing up to these limits.
 	sharedBytes, sharedTime = 4 << 20, 48 * time.Hour
 )
@@ -32,10 +32,15 @@ type spanKey struct {
 	log   plog.ID
 	first int64
 	link  logobject.Link
+	// erased makes readers list again after an erasure, so that they stop using the downloads of replaced objects.
+	erased int64
 }
 
-func spanAt(q *replica.RemoteRead, offset int64) spanKey {
+func (r *Reader) spanAt(q *replica.RemoteRead, offset int64) spanKey {
 	key := spanKey{log: q.ID, first: q.Range.Start}
+	if r.o.Erased != nil {
+		key.erased = r.o.Erased(q.ID)
+	}
 	var bytes, since int64
 	for i, s := range q.Range.Spans {
 		if i == 0 {
@@ -142,6 +147,8 @@ func (r *Reader) objectsAt(l listedSpan, span spanKey, offset int64) (found []ob
 	for i, o := range objects[sort.Search(len(objects), func(i int) bool { return objects[i].key.Next > offset }):] {
 		if len(found) > 0 && i >= maxAlternatives {
 			break
+		} else if o.key.First <= offset && o.key.Rewritten() { // it may replace a damaged object
+			found = slices.Insert(found, 0, o)
 		} else if o.key.First <= offset {
 			found = append(found, o)
 		}

@@ -61,6 +61,8 @@ type Chain struct {
 	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered and Repair need them.
 	Salt func() uint32
 	Now  func() int64
+	// Erased is nil unless the log may have erasure markers. It returns those that an upload from an offset must apply.
+	Erased func(from int64) (*record.Erasures, error)
 
 	head  logobject.Key // of the last verified object
 	first int64         // the chain is complete from here on
@@ -157,7 +159,7 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 			if err != nil {
 				return err
 			}
-			if c.matches(&t, o.HighWatermark) || c.Mutation.ResumesAnyChain {
+			if c.matches(k, &t, o.HighWatermark) || c.Mutation.ResumesAnyChain {
 				c.head, c.horizon = k, t.Horizon
 				break
 			}
@@ -173,13 +175,15 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 
 // matches reports whether the log has a chain's last batch, and the records that replace those it
 // skipped. An equal epoch is not enough: a cluster that starts from snapshots of its disks uses epochs again.
-func (c *Chain) matches(t *logobject.Trailer, highWatermark int64) bool {
+// But once a purge has changed that batch, only the epoch is left.
+func (c *Chain) matches(k logobject.Key, t *logobject.Trailer, highWatermark int64) bool {
 	if end := t.Horizon.Offset; t.Next == 0 || end > highWatermark || end > t.Next && c.Log.EpochAt(end-1) != t.Horizon.Epoch {
 		return false
 	}
-	batch, _ := c.Log.Read(t.Next-1, t.Next, 1) // Upload reports an unreadable log
+	batch, _ := c.Log.Read(t.Next-1, highWatermark, 1) // Upload reports an unreadable log
 	h, err := record.ParseHeader(batch)
-	return err == nil && h.NextOffset() == t.Next && h.CRC == t.LastCRC
+	purged := c.Erased != nil && (h.SourceGaps() || k.Rewritten())
+	return err == nil && (h.NextOffset() == t.Next && h.CRC == t.LastCRC || purged && (h.NextOffset() == t.Next || h.Count == 0))
 }
 
 // RestartIfOversized begins a new copy of a compacted log once the chain is twice as large as the log.
@@ -276,6 +280,9 @@ func (c *Chain) add(o *object) {
 func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
 	for b.Next() < limit && b.Size() < maxBytes {
 		batches, aborted, err := c.Log.ReadWithAborted(b.Next(), limit, int(min(readBytes, maxBytes-b.Size())))
+		if err == nil && c.Erased != nil {
+			batches, err = c.withoutErased(batches, b.Next(), limit)
+		}
 		if err == nil && len(batches) == 0 {
 			err = fmt.Errorf("%w %d", errNoBatch, limit)
 		}

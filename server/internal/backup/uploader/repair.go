@@ -109,10 +109,26 @@ func (c *Chain) replace(k logobject.Key, maxBytes int64, put putFunc) (bool, err
 		return false, err
 	}
 	key, parts := c.finishRepair(b)
-	if key.Link != k.Link {
-		return false, nil
+	if key.Link != (logobject.Link{Next: k.Next, Sum: k.ContentSum()}) {
+		return c.bridge(parentOf(k), k, put)
 	}
 	return true, put(k, parts)
+}
+
+// bridge uploads the tiered records between two links again after a purge has changed their batches. The last object
+// counts as rewritten, so that it has the old link. In a tiered chain, equal epochs prove equal records.
+func (c *Chain) bridge(from, to logobject.Key, put putFunc) (ok bool, _ error) {
+	if !c.tiered || c.Erased == nil || to.Next > c.remote.End() || c.remote.EpochAt(to.Next-1) != to.Epoch {
+		return false, nil
+	}
+	_, err := c.rebuild(from, to.Link, func(key logobject.Key, parts [][]byte) error {
+		if ok = key.Next == to.Next; ok {
+			t, _ := logobject.ParseTrailer(parts[len(parts)-1])
+			key.Link, key.Bytes, key.Own = to.Link, to.Bytes, logobject.Content{Bytes: t.BatchBytes, Sum: key.Sum}
+		}
+		return put(key, parts)
+	})
+	return ok && err == nil, err
 }
 
 // parentOf returns what an object's name says about the one before it. Its MaxTimestamp is an upper limit.

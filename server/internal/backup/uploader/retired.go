@@ -25,6 +25,9 @@ func (u *Uploader) uploadRetired(ctx context.Context, req Request) (res restorep
 	}
 	store, c := u.roundOf(req.Attempt).of(new(storedAt(rep))), u.newChain(log, rep, at.LeaderEpoch)
 	c.final = true
+	if log.ErasedOffset() > 0 { // its objects leave with the point, so the upload only has to fit the chain
+		c.Erased = func(int64) (*record.Erasures, error) { return new(record.Erasures), nil }
+	}
 	c.SetTiered(false, 0)
 	err = c.Resume(ctx, store)
 	if err == nil && req.ReadBack > 0 && c.head.Next > 0 {
@@ -53,11 +56,7 @@ func (u *Uploader) readBack(ctx context.Context, store *partitionStore, c *Chain
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for part := range logobject.NewListing(keys).Parts(logobject.Ref{Head: c.head.Link, Start: max(c.first, c.Log.StartOffset())}) {
-		body, err := log.Open(limited, part.Key)
-		if err == nil {
-			err = logobject.Scan(body, part.Key, func([]byte, *record.Header) error { return nil })
-			body.Close()
-		}
+		err := scanObject(limited, log, part.Key)
 		if limited.Err() != nil || c.unusable.Next > 0 {
 			break
 		} else if err == nil {

@@ -91,8 +91,12 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 			if !ok && err == nil {
 				from, ok, err = c.anchorOnDisk(parent, gapEnd, head)
 			}
+			put := func(key logobject.Key, parts [][]byte) error { return c.put(ctx, store, key, parts) }
 			if ok {
-				ok, err = c.rebuild(from, ref.Head, func(key logobject.Key, parts [][]byte) error { return c.put(ctx, store, key, parts) })
+				ok, err = c.rebuild(from, ref.Head, put)
+			} else if err == nil {
+				from, head.Epoch = parent, c.remote.EpochAt(head.Next-1)
+				ok, err = c.bridge(from, head, put)
 			}
 			if err != nil {
 				return err

@@ -35,6 +35,9 @@ func (u *Uploader) begin(ctx context.Context, r *round, p *ledPartition, what re
 	if up.topic == nil {
 		return nil, plog.ErrDeleted
 	}
+	if rep := p.entry.Replica(); up.topic.Limits.Erases && rep != nil {
+		c.Erased = u.unpurged(ctx, rep)
+	}
 	if c.SetTiered(up.topic.Values.Tiering.Copies(), up.generation) {
 		u.mu.Lock()
 		p.resumed = false

@@ -54,6 +54,8 @@ type Options struct {
 	MayPack     func() bool
 	Indexes     *logstore.Indexes
 	OnlyTiered  func() bool // other topics are uploaded only for a restore point
+	// Erased returns the offset below which the erasure markers of a log were applied to its objects.
+	Erased func(plog.ID) int64
 }
 
 // Uploader is safe for concurrent use.
@@ -106,6 +108,8 @@ type Request struct {
 	Pack bool `json:"pack,omitempty"`
 	// Repair, unless it is zero, replaces Upload, Attempt and Listing.
 	Repair restorepoint.Repair `json:"repair,omitzero"`
+	// Erase, unless it is zero, replaces Upload and Listing.
+	Erase restorepoint.Erase `json:"erase,omitzero"`
 	// Retired replaces Upload and Listing for the log of a deleted topic, whose last leader epoch is at most Epoch.
 	Retired bool  `json:"retired,omitempty"`
 	Epoch   int32 `json:"epoch,omitempty"`
@@ -141,6 +145,9 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	defer p.busy.Release(1)
 	if req.Repair != (restorepoint.Repair{}) {
 		res.Repair, err = u.repair(ctx, p, req.Repair)
+		return res, err
+	} else if req.Erase != (restorepoint.Erase{}) {
+		res.Erased, err = u.erase(ctx, p, rep, req.Erase)
 		return res, err
 	}
 	if err := u.upload(ctx, u.roundOf(req.Attempt), p, req.Upload, req.Listing); err != nil {

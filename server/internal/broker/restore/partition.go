@@ -8,10 +8,13 @@ import (
 	"io"
 	"slices"
 
+	"github.com/google/uuid"
+
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
@@ -82,6 +85,20 @@ func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, 
 		err = fmt.Errorf("%s: %w", op, &partition.OffsetConflictError{Expected: remote.End(), Current: stored.End()})
 	}
 	return err
+}
+
+// AttachKeyUses stores restorepoint.Point.KeyUses, because no replica reads the attached records during the restore.
+func (rs *Restorer) AttachKeyUses(ctx context.Context, topics map[string]uint8) error {
+	for name, uses := range topics {
+		id, err := uuid.Parse(name)
+		for ; err == nil && uses != 0; uses &= uses - 1 {
+			err = rs.topicMeta.StoreKeyUse(ctx, domain.TopicID(id), topicmeta.KeyUses(uses&-uses))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Append appends a backup's batches unchanged, and returns the end offset once they are on disk. It skips batches

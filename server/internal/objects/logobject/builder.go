@@ -23,7 +23,7 @@ type Builder struct {
 // NewBuilder begins the object that follows parent. If that has no bytes, it begins a chain at offset from.
 func NewBuilder(topicID [16]byte, partition int32, parent Key, from int64) *Builder {
 	b := &Builder{key: parent, newest: math.MinInt64, markers: map[int64]bool{}}
-	b.key.First, b.key.Next, b.key.ParentSum = from, from, parent.Sum
+	b.key.First, b.key.Next, b.key.ParentSum, b.key.Own = from, from, parent.Sum, Content{}
 	b.footer.TopicID, b.footer.Partition = topicID, partition
 	return b
 }

@@ -111,7 +111,7 @@ func (f *Footer) Boundary(k Key, i int) IndexEntry {
 	if i < len(f.Index) {
 		return f.Index[i]
 	}
-	return IndexEntry{k.Next, k.MaxTimestamp, f.BatchBytes, k.Sum}
+	return IndexEntry{k.Next, k.MaxTimestamp, f.BatchBytes, k.ContentSum()}
 }
 
 // ParseFooter decodes everything that follows an object's batches.

@@ -75,27 +75,48 @@ type Key struct {
 	Epoch     int32  // the leader epoch of the last batch
 	// MaxTimestamp and Bytes are those of the whole chain up to Next.
 	MaxTimestamp, Bytes int64
+	// Own is zero unless the object is rewritten: it stands for a part of the chain, but lacks erased records.
+	Own Content `json:",omitzero"`
+}
+
+// Content describes the batches of a rewritten object. Sum continues Key.ParentSum.
+type Content struct{ Bytes, Sum uint32 }
+
+// Rewritten reports whether the object's batches differ from those that its links describe.
+func (k Key) Rewritten() bool { return k.Own.Bytes > 0 }
+
+// ContentSum returns the checksum that the object's own batches lead to.
+func (k Key) ContentSum() uint32 {
+	if k.Rewritten() {
+		return k.Own.Sum
+	}
+	return k.Sum
 }
 
 func (k Key) parent() Link { return Link{k.First, k.ParentSum} }
 
 // String returns the object's name within Dir. Names sort by Next.
 func (k Key) String() string {
-	return fmt.Sprintf("%019d-%019d-%010d-%019d-%019d-%010d-%010d", k.Next, k.First, k.Epoch, k.MaxTimestamp, k.Bytes, k.ParentSum, k.Sum)
+	name := fmt.Sprintf("%019d-%019d-%010d-%019d-%019d-%010d-%010d", k.Next, k.First, k.Epoch, k.MaxTimestamp, k.Bytes, k.ParentSum, k.Sum)
+	if k.Rewritten() {
+		name += fmt.Sprintf("-%010d-%010d", k.Own.Bytes, k.Own.Sum)
+	}
+	return name
 }
 
 // Compare gives the order of the names.
 func (k Key) Compare(o Key) int {
 	return cmp.Or(cmp.Compare(k.Next, o.Next), cmp.Compare(k.First, o.First), cmp.Compare(k.Epoch, o.Epoch), cmp.Compare(k.MaxTimestamp, o.MaxTimestamp),
-		cmp.Compare(k.Bytes, o.Bytes), cmp.Compare(k.ParentSum, o.ParentSum), cmp.Compare(k.Sum, o.Sum))
+		cmp.Compare(k.Bytes, o.Bytes), cmp.Compare(k.ParentSum, o.ParentSum), cmp.Compare(k.Sum, o.Sum),
+		cmp.Compare(k.Own.Bytes, o.Own.Bytes), cmp.Compare(k.Own.Sum, o.Own.Sum))
 }
 
 // ParseKey accepts only what Key.String returns.
 func ParseKey(name string) (k Key, ok bool) {
-	var n [7]int64
+	var n [9]int64
 	for i, field := range strings.SplitN(name, "-", len(n)) {
 		n[i], _ = strconv.ParseInt(field, 10, 64) // the comparison below rejects it
 	}
-	k = Key{Link{n[0], uint32(n[6])}, n[1], uint32(n[5]), int32(n[2]), n[3], n[4]}
+	k = Key{Link{n[0], uint32(n[6])}, n[1], uint32(n[5]), int32(n[2]), n[3], n[4], Content{uint32(n[7]), uint32(n[8])}}
 	return k, k.First < k.Next && k.String() == name
 }

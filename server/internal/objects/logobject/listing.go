@@ -1,6 +1,7 @@
 package logobject
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -39,7 +40,7 @@ func DropTruncated(keys []Key, sizes map[Key]int64) (whole []Key) {
 		if !known && k.ParentSum != 0 { // its parent has expired
 			before = k.Bytes
 		}
-		if sizes[k] > k.Bytes-before+TrailerBytes {
+		if sizes[k] > cmp.Or(int64(k.Own.Bytes), k.Bytes-before)+TrailerBytes {
 			whole = append(whole, k)
 		}
 	}
@@ -50,7 +51,7 @@ func DropTruncated(keys []Key, sizes map[Key]int64) (whole []Key) {
 func NewListing(keys []Key) *Listing {
 	l := &Listing{keys: keys, longest: make(map[Link]reach, len(keys))}
 	for i, k := range keys {
-		if first := l.First(k.parent()); first < l.First(k.Link) {
+		if first := l.First(k.parent()); first < l.First(k.Link) || first == l.First(k.Link) && k.Rewritten() {
 			l.longest[k.Link] = reach{i, first}
 		}
 	}

@@ -2,6 +2,7 @@ package logobject
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"sort"
@@ -15,6 +16,10 @@ var ErrUnmergeable = errors.New("the object cannot be merged")
 // Merge returns one object with the batches of consecutive ones, without those that end at or below start. It has the Link of the last
 // one, so every chain through that link stays whole. After ErrUnmergeable, the key is that of the cause.
 func Merge(dir string, keys []Key, contents [][]byte, start int64) (Key, []byte, error) {
+	return merge(dir, keys, contents, start, new(record.Erasures))
+}
+
+func merge(dir string, keys []Key, contents [][]byte, start int64, erased *record.Erasures) (Key, []byte, error) {
 	footers := make([]*Footer, len(keys))
 	for i, k := range keys {
 		runs, whole := Salvage(contents[i], dir, k)
@@ -27,11 +32,21 @@ func Merge(dir string, keys []Key, contents [][]byte, start int64) (Key, []byte,
 	parent := Key{Link: keys[0].parent(), MaxTimestamp: min(footers[0].Index[0].MaxTimestamp, keys[0].MaxTimestamp), Bytes: 1}
 	parent, batches := skipBelow(parent, contents[0][:footers[0].BatchBytes], start)
 	b, horizon := NewBuilder(footers[0].TopicID, footers[0].Partition, parent, parent.Next), Horizon{}
+	rewritten := false
 	for i, f := range footers {
 		if i > 0 {
 			batches = contents[i][:f.BatchBytes]
 		}
-		if b.Add(batches) != nil || b.key.Link != keys[i].Link || b.Size() == 0 || i > 0 && keys[i].Bytes-keys[i-1].Bytes > int64(len(batches)) {
+		parts, changed, err := Filter(batches, erased)
+		for _, part := range parts {
+			err = cmp.Or(err, b.Add(part))
+		}
+		rewritten = rewritten || changed || keys[i].Rewritten()
+		linked := b.key.Link == keys[i].Link && (i == 0 || keys[i].Bytes-keys[i-1].Bytes <= int64(len(batches)))
+		if rewritten { // Salvage has checked the batches against the names
+			linked = b.key.Next == keys[i].Next && (i == 0 || keys[i].parent() == keys[i-1].Link)
+		}
+		if err != nil || !linked || b.Size() == 0 {
 			return keys[i], nil, ErrUnmergeable
 		}
 		for _, a := range f.Aborted {
@@ -43,9 +58,12 @@ func Merge(dir string, keys []Key, contents [][]byte, start int64) (Key, []byte,
 			horizon = f.Horizon
 		}
 	}
-	_, parts := b.Finish(footers[len(keys)-1].Stable, horizon)
+	own, parts := b.Finish(footers[len(keys)-1].Stable, horizon)
 	merged := keys[len(keys)-1]
 	merged.First, merged.ParentSum = parent.Next, parent.Sum
+	if rewritten {
+		merged.Own = Content{uint32(b.Size()), own.Sum}
+	}
 	return merged, bytes.Join(parts, nil), nil
 }
 

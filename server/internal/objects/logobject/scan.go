@@ -35,7 +35,7 @@ func Scan(object io.Reader, k Key, visit func(batch []byte, h *record.Header) er
 			return err
 		}
 	}
-	if at != k.Link {
+	if at != (Link{k.Next, k.ContentSum()}) {
 		return errors.New("its batches do not match the checksum in its name")
 	}
 	footer, err := io.ReadAll(io.LimitReader(r, size+TrailerBytes)) // a batch is larger than its entries

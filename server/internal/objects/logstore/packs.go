@@ -18,7 +18,7 @@ import (
 
 const (
 	indexBytes                = 32 << 20
-	sectionBytes, memberBytes = 112, 56 // in memory
+	sectionBytes, memberBytes = 112, 64 // in memory
 	parallelIndexes           = 128
 	maxBlock                  = 1 << 20
 	// maxMoves limits how often a read follows an object that the controller moves.

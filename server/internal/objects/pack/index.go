@@ -52,11 +52,15 @@ func (x Index) Find(dir string) (i int, ok bool) {
 	return slices.BinarySearchFunc(x, dir, func(s Section, dir string) int { return strings.Compare(s.Dir, dir) })
 }
 
-// entry is the stored form of a Member.
+// entry is the stored form of a Member, which is never a rewritten object.
 type entry struct {
-	Dir  [dirBytes]byte
-	Key  logobject.Key
-	Size uint32
+	Dir                 [dirBytes]byte
+	Link                logobject.Link
+	First               int64
+	ParentSum           uint32
+	Epoch               int32
+	MaxTimestamp, Bytes int64
+	Size                uint32
 }
 
 // ParseIndex decodes the first or the last n.IndexBytes of a pack.
@@ -71,10 +75,11 @@ func ParseIndex(n Name, data []byte) (x Index, _ error) {
 	}
 	members, position, first := make([]Member, len(entries)), n.IndexBytes, 0
 	for i, e := range entries {
-		if e.Size > math.MaxUint32-position || e.Key.First >= e.Key.Next {
+		if e.Size > math.MaxUint32-position || e.First >= e.Link.Next {
 			return nil, ErrIndex
 		}
-		members[i], position = Member{e.Key, position, e.Size}, position+e.Size
+		k := logobject.Key{Link: e.Link, First: e.First, ParentSum: e.ParentSum, Epoch: e.Epoch, MaxTimestamp: e.MaxTimestamp, Bytes: e.Bytes}
+		members[i], position = Member{k, position, e.Size}, position+e.Size
 		if i+1 == len(entries) || entries[i+1].Dir != e.Dir {
 			x, first = append(x, Section{string(e.Dir[:]), members[first : i+1]}), i+1
 		}
@@ -95,7 +100,7 @@ type Builder struct {
 
 // Add appends a log object. Directories must be added in order.
 func (b *Builder) Add(dir string, k logobject.Key, content []byte) {
-	b.entries = append(b.entries, entry{[dirBytes]byte([]byte(dir)), k, uint32(len(content))})
+	b.entries = append(b.entries, entry{[dirBytes]byte([]byte(dir)), k.Link, k.First, k.ParentSum, k.Epoch, k.MaxTimestamp, k.Bytes, uint32(len(content))})
 	b.parts, b.size = append(b.parts, content), b.size+int64(len(content))
 }
 

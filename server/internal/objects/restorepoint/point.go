@@ -21,6 +21,8 @@ const (
 	version = 2
 	// packedVersion differs only in that release 0.4.0, which reads no packs, rejects it.
 	packedVersion = 3
+	// erasureVersion has KeyUses. Release 0.5.0 rejects it, because it would show erased records.
+	erasureVersion = 4
 	// maxBytes limits a decompressed Point. 100,000 partitions take about 60 MB.
 	maxBytes = 256 << 20
 )
@@ -55,6 +57,10 @@ type Point struct {
 	Deleted []storestatus.DeletedTopic `json:"deleted,omitempty"`
 	// PendingSince is the time of the oldest deletion that is left to a later point.
 	PendingSince time.Time `json:"pending_since,omitzero"`
+
+	// KeyUses has the topics with erasure markers or with streams that end, by id. The values are topicmeta.KeyUses.
+	// Only an attach needs them, because it does not read all records.
+	KeyUses map[string]uint8 `json:"key_uses,omitempty"`
 }
 
 // Log is the part of a partition that is in log objects.
@@ -100,7 +106,17 @@ func (s Stale) String() string {
 }
 
 // NeedsPacks records that some of the point's objects are in packs.
-func (p *Point) NeedsPacks() { p.Version = packedVersion }
+func (p *Point) NeedsPacks() { p.Version = max(p.Version, packedVersion) }
+
+// SetKeyUses adds a topic to KeyUses, unless uses is 0.
+func (p *Point) SetKeyUses(topicID string, uses uint8) {
+	if uses == 0 {
+		return
+	} else if p.KeyUses == nil {
+		p.KeyUses = map[string]uint8{}
+	}
+	p.Version, p.KeyUses[topicID] = erasureVersion, uses
+}
 
 // DataBytes returns the size of the point's data object.
 func (p *Point) DataBytes() (n int64) {
@@ -185,8 +201,8 @@ func decompress(data []byte) ([]byte, error) {
 func parse(text []byte) (*Point, error) {
 	p := new(Point)
 	switch err := json.Unmarshal(text, p); {
-	case p.Version > packedVersion:
-		return nil, fmt.Errorf("a newer release wrote it in version %d, and this one reads up to %d", p.Version, packedVersion)
+	case p.Version > erasureVersion:
+		return nil, fmt.Errorf("a newer release wrote it in version %d, and this one reads up to %d", p.Version, erasureVersion)
 	case err != nil:
 		return nil, err
 	case p.Version < version:

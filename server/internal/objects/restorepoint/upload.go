@@ -43,6 +43,24 @@ const (
 	Differs RepairResult = "differs"
 )
 
+// Erase asks a leader to rewrite the objects that end above After. They lose the records of the erasure markers in
+// [From, To), and all batches below Start. Its JSON form is sent between nodes.
+type Erase struct {
+	From  int64 `json:"from"`
+	To    int64 `json:"to"`
+	Start int64 `json:"start"`
+	After int64 `json:"after"`
+}
+
+// Erased is the result of an Erase, which stops after a few seconds.
+type Erased struct {
+	// Rest is the next request. Its To is lower if the markers did not fit in memory. Its After is 0 if all objects were visited.
+	Rest     Erase           `json:"rest"`
+	Epoch    int32           `json:"epoch"`              // of the record before Rest.To
+	Replaced []logobject.Key `json:"replaced,omitempty"` // the objects to delete
+	Failure  string          `json:"failure,omitempty"`  // of an object that was skipped
+}
+
 // Uploaded is the leader's response.
 type Uploaded struct {
 	logobject.Ref
@@ -57,6 +75,8 @@ type Uploaded struct {
 	Packs int `json:"packs,omitempty"`
 	// Repair is the only field of the response to a Repair.
 	Repair RepairResult `json:"repair,omitempty"`
+	// Erased is the only field of the response to an Erase.
+	Erased *Erased `json:"erased,omitempty"`
 }
 
 // RetiredLog describes the log of a deleted topic.
