@@ -53,8 +53,8 @@ func TestRewrittenObjectKeepsItsChain(t *testing.T) {
 	if sizes[k] = int64(k.Own.Bytes); slices.Contains(DropTruncated(keys, sizes), k) {
 		t.Error("a truncated object counts as whole")
 	}
-	merged, content, err := Merge(erasedDir, chain, [][]byte{firstContent, content, lastContent}, 1)
-	if _, whole := Salvage(content, erasedDir, merged); err != nil || !whole || merged.Link != last.Link || merged.First != 1 {
+	merged, content, err := Merge(erasedDir, chain, [][]byte{firstContent, content, lastContent}, 0)
+	if _, whole := Salvage(content, erasedDir, merged); err != nil || !whole || merged.Link != last.Link || !merged.Rewritten() {
 		t.Errorf("the merge is %v, %v", merged, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 func TestParseRejects(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"version":4,"logs":[]}`:                "a newer release",
+		`{"version":5,"logs":[]}`:                "a newer release",
 		`{}`:                                     "version 0",
 		`{"version":2,"files":{"a":{"size":0}}}`: "invalid range",
 		`{"version":2,"logs":{"a":{"head":{"next":1},"boundary":2}}}`: "invalid offsets",
