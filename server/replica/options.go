@@ -56,6 +56,8 @@ type Options struct {
 	Store Store // nil means no store-wide limits
 	Node  int32 // this node's id
 	Now   func() time.Time
+	// ClusterTime is the clock by which keys expire. The default is Now.
+	ClusterTime func() time.Time
 	// Monotonic is a clock that never jumps; its origin is arbitrary. The default is the time elapsed
 	// according to Now, which is monotonic for time.Now.
 	Monotonic func() time.Duration
@@ -88,6 +90,8 @@ type Options struct {
 	Keys *keyindex.Set
 	// OnExpiring, unless nil, must succeed before a mirror or a restore stores a record with an expiry time.
 	OnExpiring func() error
+	// OnStreams is the same for an erasure marker, or with ends, for a batch with record.MarkStream.
+	OnStreams func(ends bool) error
 	// Skippable, unless nil, returns the damaged ranges that the replay of the log may leave out.
 	Skippable func() []plog.Damage
 	// Mutation disables safety checks, to verify that tests detect their absence.
