@@ -78,7 +78,7 @@ func (c *scheduler) forgetErased(ctx context.Context) error {
 			key, found := strings.CutPrefix(e.Key, erasedPrefix)
 			topic, _, _ := meta.ParseRemoteKey(key)
 			if _, exists := img.TopicByID(topic); found && !exists {
-				changes = append(changes, meta.EntryChange{Key: e.Key, Delete: true})
+				changes = append(changes, meta.EntryChange{Key: e.Key})
 			}
 		}
 	})
