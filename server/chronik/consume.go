@@ -19,7 +19,7 @@ import (
 type ConsumeCmd struct {
 	Remote       `embed:"" set:"outputs=text,json,csv"`
 	Topics       []string    `arg:"" name:"topic" help:"Topics to read."`
-	From         string      `name:"from" default:"earliest" placeholder:"WHERE" help:"Start position: earliest (the default), latest, an offset, -N for the last N records of each partition, or a time."`
+	From         string      `name:"from" default:"earliest" placeholder:"WHERE" help:"Start position: earliest (the default), latest, an offset, -N for the last N records of each partition or of --key, or a time."`
 	Since        string      `name:"since" placeholder:"TIME" help:"Start at this time: 2026-01-31 or '2026-01-31 12:00' in your time zone, or 2h for two hours ago."`
 	Until        string      `name:"until" placeholder:"TIME" help:"Print only records before this time."`
 	Key          *string     `name:"key" binary:"" short:"k" placeholder:"TEXT" help:"Print only records with this key."`
@@ -52,6 +52,9 @@ With --key or --where, the nodes search all partitions. A --where expression can
 partition, offset, timestamp, key, value, json (the parsed value) and headers. Records that
 cannot be evaluated (a missing field, for example) are skipped and counted.
 
+With --key, --follow ends after the last record of a closed stream, and a warning says if the
+beginning of the key's history may have been deleted.
+
 With --decode, the nodes decode values and keys with their registered schemas. A record that
 cannot be decoded is printed as stored and reported on stderr. --key and --where compare keys
 as stored, so they do not find an encoded key by its JSON.
@@ -76,6 +79,7 @@ Examples:
     chronik consume orders --decode
     chronik consume orders --key u1 --output json
     chronik consume orders --key u1 --follow
+    chronik consume orders --key u1 --from -20
     chronik consume orders --group billing --follow
     chronik consume images --partition 0 --from 7 -n 1 --exact > a.png`
 }

@@ -39,7 +39,8 @@ type ProduceCmd struct {
 	Partition     partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
 	Acks          string            `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
 	Delay         milliseconds      `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
-	TTL           milliseconds      `name:"ttl" placeholder:"DURATION" help:"Make each value expire after this long. Requires a key and a compacted topic."`
+	TTL           milliseconds      `name:"ttl" placeholder:"DURATION" help:"Make each key expire after this long: its value in a compacted topic, and otherwise its whole history."`
+	Close         bool              `name:"close" help:"End the key's stream with the last record. Followers end, and later writes fail."`
 	Expect        *keyOffset        `name:"expect-key-offset" placeholder:"N" help:"Write all records or none, and only if the key's last record has this offset. Use -1 for a key without records."`
 	File          []string          `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
 	Schema        schemaVersion     `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
@@ -77,7 +78,8 @@ stored. Later records may or may not have been written.
 With --expect-key-offset, the whole input is one atomic batch of one key, which must fit into
 the topic's max.message.bytes. The command prints the offset of its last record, which the next
 write expects. If the key is at another offset, nothing is written and the exit code is 3; with
---output json, stdout then has current_offset.
+--output json, stdout then has current_offset. With --close, the input is also one atomic
+batch, so write a long stream first, and then close it with its last record.
 
 Examples:
 
@@ -91,6 +93,7 @@ Examples:
     echo '{"id":7,"total":9.5}' | chronik produce orders --schema latest
     echo 'send reminder' | chronik produce jobs --delay 10m
     echo created | chronik produce orders --key order-17 --expect-key-offset -1
+    echo bye | chronik produce chats --key chat-7 --close --ttl 24h
     chronik topic create presence --config cleanup.policy=compact
     echo online | chronik produce presence --key u1 --ttl 30s`
 }
@@ -120,8 +123,8 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
 		writer: client.NewWriter(c.patience(api, streams.Err, c.Quiet), c.Topic, o), parser: lineParser{cmd: c, warnings: streams.Err},
 	}
-	if c.Expect != nil {
-		return p.writeIf(ctx, int64(*c.Expect))
+	if c.atomicFlag() != "" {
+		return p.writeAtomic(ctx, (*int64)(c.Expect))
 	}
 	if len(c.File) > 0 {
 		err = p.files(ctx)
@@ -153,13 +156,13 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 	case c.Key != "" || c.KeySeparator != "" || c.KeyField != "":
 	case c.KeySchema != 0:
 		return r, usagef(needsKey, "--key-schema")
-	case c.Expect != nil:
-		return r, usagef(needsKey, "--expect-key-offset")
+	case c.atomicFlag() != "":
+		return r, usagef(needsKey, c.atomicFlag())
 	case c.TTL != 0:
 		return r, usagef(needsKey, "--ttl")
 	}
-	if c.Expect != nil && c.Acks == "none" {
-		return r, usagef("--expect-key-offset cannot be used with --acks none, which returns no offset")
+	if c.atomicFlag() != "" && c.Acks == "none" {
+		return r, usagef("%s cannot be used with --acks none, which returns no offset", c.atomicFlag())
 	}
 	if c.Key != "" {
 		r.Key = []byte(c.Key)

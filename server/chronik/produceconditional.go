@@ -12,11 +12,22 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 )
 
-var (
-	errKeyConflict = errors.New("the condition failed, and nothing was written")
-	errAtomicInput = fmt.Errorf("the input has more than %d records or %d bytes, but --expect-key-offset needs it in one batch",
-		writeRecords, maxLineBytes)
-)
+var errKeyConflict = errors.New("the condition failed, and nothing was written")
+
+// atomicFlag returns the flag that needs the whole input in one batch, or "".
+func (c ProduceCmd) atomicFlag() string {
+	switch {
+	case c.Expect != nil:
+		return "--expect-key-offset"
+	case c.Close:
+		return "--close"
+	}
+	return ""
+}
+
+func (c ProduceCmd) tooLargeForOneBatch() error {
+	return fmt.Errorf("the input has more than %d records or %d bytes, but %s needs it in one batch", writeRecords, maxLineBytes, c.atomicFlag())
+}
 
 // keyOffset is the flag --expect-key-offset.
 type keyOffset int64
@@ -31,22 +42,30 @@ func (o *keyOffset) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// writeIf writes the whole input with one conditional request.
-func (p *producer) writeIf(ctx context.Context, expected int64) (err error) {
+// writeAtomic writes the whole input with one request. expected is nil if it has no condition.
+func (p *producer) writeAtomic(ctx context.Context, expected *int64) (err error) {
 	if len(p.cmd.File) > 0 {
 		err = p.collectFiles()
 	} else {
 		err = p.collectLines(ctx)
 	}
 	if err == nil && len(p.batch) == 0 {
-		err = errors.New("the input is empty, but --expect-key-offset needs at least one record")
+		err = fmt.Errorf("the input is empty, but %s needs at least one record", p.cmd.atomicFlag())
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was written: %w", err)
 	}
-	last, err := p.writer.WriteIf(ctx, expected, p.batch)
-	if current, ok := client.KeyConflict(err); ok {
-		return p.conflict(expected, current)
+	if !p.cmd.Quiet {
+		ctx = client.OnWarnings(ctx, func(warnings ...string) { printWarnings(p.streams, warnings...) })
+	}
+	var last client.Placed
+	if p.cmd.Close {
+		last, err = p.writer.WriteLast(ctx, expected, p.batch)
+	} else {
+		last, err = p.writer.WriteIf(ctx, *expected, p.batch)
+	}
+	if current, ok := client.KeyConflict(err); ok && expected != nil {
+		return p.conflict(*expected, current)
 	}
 	if err != nil {
 		return err
@@ -95,7 +114,7 @@ func (p *producer) collectLines(ctx context.Context) error {
 		case err != nil:
 			return err
 		case size > maxLineBytes || len(p.batch) > writeRecords:
-			return errAtomicInput
+			return p.cmd.tooLargeForOneBatch()
 		case errors.Is(c.err, io.EOF):
 			return nil
 		case c.err != nil:
@@ -115,7 +134,7 @@ func (p *producer) collectFiles() error {
 		}
 		size += len(r.Value)
 		if size > maxLineBytes {
-			return errAtomicInput
+			return p.cmd.tooLargeForOneBatch()
 		}
 		if contentType != "" && p.cmd.Schema == 0 && !typed {
 			r.Headers = append(slices.Clip(r.Headers), client.Header{Name: "content-type", Value: []byte(contentType)})

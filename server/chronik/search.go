@@ -97,9 +97,23 @@ type searcher struct {
 	query    url.Values
 	printed  map[client.TopicPartition]int64 // where the records end that were printed
 	searched client.Searched                 // by the last answer
+	status   client.StreamStatus             // as reported so far
 	over     bool
 	warned   bool  // of a mismatch of types
 	failed   error // to print
+}
+
+func (s *searcher) noteStatus(found client.StreamStatus) {
+	if found.MayBeTruncated && !s.status.MayBeTruncated { // also with --quiet, like records that were missed
+		s.status.MayBeTruncated = true
+		s.r.sink.progress.clear()
+		printWarnings(s.r.streams, client.ErrTruncated.Error()+" by retention, a trim or compaction")
+	}
+	if found.Closed && !s.status.Closed && !s.r.cmd.Quiet {
+		s.status.Closed = true
+		s.r.sink.progress.clear()
+		fmt.Fprintf(s.r.streams.Err, "chronik: %v\n", client.ErrStreamClosed)
+	}
 }
 
 // line takes a line of an answer.
@@ -107,7 +121,7 @@ func (s *searcher) line(l *client.Line) error {
 	place := l.Heartbeat
 	if l.End != nil {
 		place = l.End
-		s.over = l.End.Reason == "tail" || l.End.Reason == "end" || s.r.sink.done()
+		s.over = l.End.Reason == "tail" || l.End.Reason == "end" || l.End.Reason == "closed" || s.r.sink.done()
 	}
 	if place != nil {
 		for _, name := range []string{"offset", "from", "tail"} {
@@ -119,6 +133,7 @@ func (s *searcher) line(l *client.Line) error {
 			s.query.Set("cursor", place.Cursor)
 		}
 		s.searched = place.Search
+		s.noteStatus(place.StreamStatus)
 		if mismatch := place.Search.TypeMismatch; mismatch != "" && !s.warned && !s.r.cmd.Quiet {
 			s.warned = true
 			s.r.sink.progress.clear()

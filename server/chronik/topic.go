@@ -19,6 +19,8 @@ type TopicCmd struct {
 	Describe TopicDescribeCmd `cmd:"" help:"Show a topic's partitions, offsets and configs."`
 	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or replication factor, or add partitions."`
 	Delete   TopicDeleteCmd   `cmd:"" aliases:"rm" help:"Delete topics and their records."`
+	Erase    TopicEraseCmd    `cmd:"" help:"Erase all records of one key."`
+	Erasure  TopicErasureCmd  `cmd:"" help:"Show what still has the records of an erased key."`
 	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from a backup."`
 	Sign     TopicSignCmd     `cmd:"" help:"Print an expiring URL that reads or writes a topic without credentials."`
 }

@@ -51,7 +51,7 @@ type App struct {
 	tracer     tracer
 	calls      *Retrier  // limited by the call's context
 	background *Retrier  // reports to OnError
-	lost       *sync.Map // the Missed ranges that reads of keys have reported
+	reported   *sync.Map // the ids of reportOnce
 }
 
 // NewApp returns an App that uses c. [Open] takes the address and credentials from the environment instead.
@@ -64,8 +64,8 @@ func NewApp(c *Client, o AppOptions) *App {
 		o.Marshal = json.Marshal
 	}
 	return &App{
-		lost:   new(sync.Map),
-		client: c, options: o, tracer: newTracer(o),
+		reported: new(sync.Map),
+		client:   c, options: o, tracer: newTracer(o),
 		calls:      &Retrier{Client: c, For: forever, strictTLS: true},
 		background: &Retrier{Client: c, For: forever, strictTLS: true, Observer: errorObserver(o.OnError)},
 	}
@@ -119,7 +119,7 @@ func retried[T any](ctx context.Context, a *App, try func(context.Context) (T, e
 
 // write retries one idempotent write in a span.
 func (a *App) write(ctx context.Context, topic string, header http.Header, method, path string, body []byte, out any) error {
-	ctx, span := a.tracer.startSend(ctx, topic)
+	ctx, span := a.tracer.startSend(a.withWriteWarnings(ctx, topic), topic)
 	setTraceHeaders(ctx, header)
 	unknown := false
 	err := a.Retry(ctx, func(ctx context.Context) error {
@@ -173,8 +173,8 @@ func (a *App) EnsureSchedule(ctx context.Context, name string, spec ScheduleSpec
 
 // Transact writes all messages or none. Each must name its Topic.
 func (a *App) Transact(ctx context.Context, b Batch) ([]RecordPlace, error) {
-	if b.TTL != 0 {
-		return nil, fmt.Errorf("%w: a transaction cannot have a TTL", ErrArgument)
+	if b.TTL != 0 || b.Close {
+		return nil, fmt.Errorf("%w: a transaction cannot have a TTL or close a stream", ErrArgument)
 	}
 	header, err := idempotent(b.IdempotencyKey)
 	if err != nil || len(b.Messages) == 0 {

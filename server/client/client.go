@@ -172,6 +172,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, header http.
 	if err != nil || out == nil || len(text) == 0 {
 		return err
 	}
+	reportWarnings(ctx, text)
 	if err := json.Unmarshal(text, out); err != nil {
 		return fmt.Errorf("%s %s: this version cannot parse the response: %w", method, path, err)
 	}

@@ -38,8 +38,8 @@ func (a *App) entry(topic string, m Message) (entry, error) {
 	if m.IdempotencyKey != "" {
 		return entry{}, fmt.Errorf("%w: Message.IdempotencyKey applies only to single writes; a Batch has its own", ErrArgument)
 	}
-	if m.TTL != 0 {
-		return entry{}, fmt.Errorf("%w: Message.TTL applies only to single writes; for several, use WriteBatch with Batch.TTL", ErrArgument)
+	if m.TTL != 0 || m.Close {
+		return entry{}, fmt.Errorf("%w: Message.TTL and Close apply only to single writes; for several, use WriteBatch with Batch.TTL or Close", ErrArgument)
 	}
 	r, err := a.encode(topic, &m)
 	if m.ContentType != "" {

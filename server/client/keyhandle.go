@@ -18,6 +18,9 @@ import (
 // ErrNoValue means that a key was never set, was deleted, or has expired.
 var ErrNoValue = errors.New("the key has no value")
 
+// ErrStreamClosed matches the [Problem] of a write to a key whose stream is closed. Its CurrentOffset is the last record's.
+var ErrStreamClosed = errors.New("the key's stream is closed")
+
 // NoOffset is the last offset of a key that has no record.
 const NoOffset int64 = -1
 
@@ -43,7 +46,7 @@ func checkConditional(lastOffset int64, records int) error {
 	return nil
 }
 
-// KeyHandle is the records of one key. Get, Put, PutIf, Delete and Update need a compacted topic.
+// KeyHandle is the records of one key. Get, Put, PutIf, Delete, Update and WithLease need a compacted topic.
 type KeyHandle struct {
 	topic *TopicHandle
 	key   string
@@ -124,7 +127,7 @@ func (k *KeyHandle) conditional(lastOffset int64, messages []Message) ([]Message
 // LastOffset returns the offset of the key's last record, or [NoOffset]. If a write depends on records that you have
 // read, use the offset of the last of those instead.
 func (k *KeyHandle) LastOffset(ctx context.Context) (int64, error) {
-	for r, err := range k.Read(ctx, ReadOptions{order: "newest"}) {
+	for r, err := range k.Read(ctx, ReadOptions{order: "newest", Status: new(StreamStatus)}) {
 		if err == nil {
 			return r.Offset, nil
 		}
@@ -140,7 +143,7 @@ func (k *KeyHandle) Read(ctx context.Context, o ReadOptions) iter.Seq2[*Record, 
 	return k.topic.records(ctx, k, o, false)
 }
 
-// Follow is [TopicHandle.Follow] for this key.
+// Follow is [TopicHandle.Follow] for this key. It also ends after the last record of a closed stream.
 func (k *KeyHandle) Follow(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
 	return k.topic.records(ctx, k, o, true)
 }
@@ -166,9 +169,7 @@ func (t *TopicHandle) reportLost(lines []string) {
 		if json.Unmarshal([]byte(line), &missed) != nil {
 			continue
 		}
-		if _, reported := t.app.lost.LoadOrStore(missed, true); !reported {
-			t.app.options.OnError(fmt.Errorf("keys may have outdated values: %w", missed))
-		}
+		t.app.reportOnce(missed, fmt.Errorf("keys may have outdated values: %w", missed))
 	}
 }
 
@@ -215,6 +216,9 @@ func (k *KeyHandle) put(ctx context.Context, m Message, condition http.Header) (
 	}
 	if isNull(m.Value) {
 		return Placed{}, fmt.Errorf("%w: the value is nil: use Delete to remove a key", ErrArgument)
+	}
+	if m.Close {
+		return Placed{}, fmt.Errorf("%w: Put cannot close a stream: use Write", ErrArgument)
 	}
 	m.Key = "" // The path has it.
 	return k.topic.writeBody(ctx, http.MethodPut, k.path(), condition, m, k.topic.produceOptions())

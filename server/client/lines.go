@@ -22,7 +22,7 @@ type Line struct {
 
 // Place is the position of a read, from which another read can resume.
 type Place struct {
-	Reason     string   `json:"reason"`      // of the end: tail, end, limit, or one to come back after
+	Reason     string   `json:"reason"`      // of the end: tail, end, limit, closed, or one to come back after
 	Cursor     string   `json:"cursor"`      // empty for a partition at a node of release 0.5.0
 	NextOffset int64    `json:"next_offset"` // of a partition
 	Search     Searched `json:"search"`
@@ -31,6 +31,7 @@ type Place struct {
 	Missed *[]Missed `json:"missed,omitempty"`
 	// Notices has the elements of Missed with their causes.
 	Notices *[]Notice `json:"-"`
+	StreamStatus
 }
 
 // Searched is what a search has looked at.

@@ -27,8 +27,10 @@ type Message struct {
 	// Delay keeps queues from delivering the record for this long, and DeliverAt until that time. Set at most one.
 	Delay     time.Duration
 	DeliverAt time.Time
-	// TTL makes the value of a single write expire, in a compacted topic. With 0, it is permanent.
+	// TTL makes the key of a single write expire: its value in a compacted topic, and otherwise its whole history.
 	TTL time.Duration
+	// Close makes a single write the last record of its key's stream. Later writes fail with [ErrStreamClosed].
+	Close bool
 	// IdempotencyKey is random by default. Set it to make repeating a single write safe, even after a restart.
 	IdempotencyKey string
 	// Topic is required in a transaction.
@@ -40,8 +42,10 @@ type Batch struct {
 	Messages []Message
 	// IdempotencyKey is random by default. Set it to make repeating the call safe, even after a restart.
 	IdempotencyKey string
-	// TTL makes all values expire, in a compacted topic. A transaction does not accept it.
+	// TTL is [Message.TTL] for all keys. A transaction accepts neither it nor Close.
 	TTL time.Duration
+	// Close ends a key's stream with the last message. All messages must have that key, and are stored together or not at all.
+	Close bool
 }
 
 func checkTTL(ttl time.Duration) error {

@@ -62,6 +62,11 @@ func (p *Problem) Error() string {
 	return text + " (" + strings.Join(notes, "; ") + ")"
 }
 
+// Is makes [errors.Is] match [ErrStreamClosed].
+func (p *Problem) Is(target error) bool {
+	return target == ErrStreamClosed && p.Code == "stream_closed"
+}
+
 // readProblem turns an answer of 400 or more into a Problem, whatever its body
 // is: something between us and the node may have written it.
 func readProblem(resp *http.Response) *Problem {

@@ -45,11 +45,12 @@ type ProduceOptions struct {
 	Schema, KeySchema int32
 	// SchemaMessage names the Protobuf message of the values. The default is the first.
 	SchemaMessage string
-	// TTL makes the values expire this long after the write. It needs a compacted topic.
+	// TTL makes the keys expire this long after the write, as [Message.TTL] does.
 	TTL time.Duration
 
-	// expectKeyOffset is not public, because a Writer or a stream would split the records that it must keep together.
+	// These are not public, because a Writer or a stream would split the records that they must keep together.
 	expectKeyOffset *int64
+	close           bool
 }
 
 // name puts what makes a repeat safe into a request's headers.
@@ -96,6 +97,9 @@ func (o ProduceOptions) query() url.Values {
 	}
 	if o.TTL != 0 {
 		query.Set("ttl", fmt.Sprintf("%dms", o.TTL.Milliseconds()))
+	}
+	if o.close {
+		query.Set("close", "true")
 	}
 	if o.expectKeyOffset != nil {
 		query.Set("expect_key_offset", strconv.FormatInt(*o.expectKeyOffset, 10))

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -28,9 +29,26 @@ type ReadOptions struct {
 	Cursor    string // of a Record; overrides From
 	Partition *int32 // nil: all
 	Where     string // a search expression; records on which it fails are skipped and reported to OnError
+	// Tail starts this many records before the end of a key, or offsets before the end of each partition, instead of From.
+	Tail int64
+	// RequireComplete makes the read of a key fail with [ErrTruncated] if the beginning of its history may be gone.
+	RequireComplete bool
+	// Status, unless nil, is filled in as the read of a key proceeds.
+	Status *StreamStatus
 
 	order string
 }
+
+// StreamStatus is what a read has found out about a key's stream.
+type StreamStatus struct {
+	Closed bool `json:"closed,omitempty"` // the read has reached the end of a closed stream
+	// MayBeTruncated means that retention, a trim or compaction may have removed the first records.
+	MayBeTruncated bool `json:"may_be_truncated,omitempty"`
+}
+
+// ErrTruncated is [StreamStatus.MayBeTruncated] as an error. If a read has neither RequireComplete nor Status,
+// [AppOptions.OnError] gets it, once for each topic.
+var ErrTruncated = errors.New("the beginning of the key's history may have been deleted")
 
 // Read iterates over the records up to the end of the topic. An error is the last element.
 // [AppOptions.OnError] gets each [Missed] range that a page reports, and a node's warning that the read may skip records.
@@ -46,7 +64,7 @@ func (t *TopicHandle) Follow(ctx context.Context, o ReadOptions) iter.Seq2[*Reco
 
 func (t *TopicHandle) records(ctx context.Context, key *KeyHandle, o ReadOptions, follow bool) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
-		r := reading{topic: t, path: Path("topics", t.name, "records"), query: t.readQuery(key != nil), follow: follow}
+		r := reading{topic: t, path: Path("topics", t.name, "records"), query: t.readQuery(key != nil), follow: follow, options: o}
 		if o.Partition != nil {
 			r.path = partitionPath(t.name, *o.Partition, "records")
 		}
@@ -57,7 +75,9 @@ func (t *TopicHandle) records(ctx context.Context, key *KeyHandle, o ReadOptions
 			}
 			r.query.Set("key", key.key)
 		}
-		if follow {
+		if o.Tail != 0 {
+			r.query.Set("tail", strconv.FormatInt(o.Tail, 10))
+		} else if follow {
 			r.query.Set("from", "latest")
 		}
 		// A page has only the cursor after it, so the first one must not have a record before its last.
@@ -85,11 +105,12 @@ func (t *TopicHandle) readQuery(byKey bool) url.Values {
 
 // reading is one iteration. It reads whole pages, so a retry never repeats a record.
 type reading struct {
-	topic  *TopicHandle
-	path   string
-	query  url.Values
-	follow bool
-	warned bool // every page repeats its warnings
+	topic   *TopicHandle
+	path    string
+	query   url.Values
+	options ReadOptions
+	follow  bool
+	warned  bool // every page repeats its warnings
 }
 
 type recordPage struct {
@@ -99,6 +120,7 @@ type recordPage struct {
 	Search   Searched
 	Missed   []Notice
 	Warnings []string
+	StreamStatus
 }
 
 func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) error {
@@ -109,6 +131,9 @@ func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) erro
 			return err
 		}
 		r.reportSkips(&page)
+		if err := r.noteStatus(page.StreamStatus); err != nil {
+			return err
+		}
 		for i := range page.Records {
 			record, err := newRecord(&page.Records[i], name)
 			if err != nil {
@@ -123,7 +148,7 @@ func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) erro
 			}
 		}
 		switch {
-		case !r.follow && !page.More:
+		case !r.follow && !page.More, r.follow && page.Closed:
 			return nil
 		case page.Cursor == "":
 			return fmt.Errorf("topic %s has too many partitions to follow at once: set Partition", name)
@@ -133,6 +158,24 @@ func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) erro
 		r.query.Set("cursor", page.Cursor)
 		r.query.Set("limit", strconv.Itoa(pageRecords))
 	}
+}
+
+func (r *reading) noteStatus(found StreamStatus) error {
+	s := r.options.Status
+	if s != nil {
+		s.Closed, s.MayBeTruncated = s.Closed || found.Closed, s.MayBeTruncated || found.MayBeTruncated
+	}
+	if !found.MayBeTruncated {
+		return nil
+	}
+	err := fmt.Errorf("topic %s: %w; keep histories in a topic with retention.ms=-1 and no compaction", r.topic.name, ErrTruncated)
+	if r.options.RequireComplete {
+		return err
+	}
+	if s == nil {
+		r.topic.app.reportOnce("read "+r.topic.name, err)
+	}
+	return nil
 }
 
 // reportSkips tells OnError about the records that a page has skipped, and warns once if later pages may skip some.

@@ -57,8 +57,8 @@ func (t *TopicHandle) write(ctx context.Context, m Message, o ProduceOptions) (P
 		return t.writeBody(ctx, http.MethodPost, Path("topics", t.name, "records"), nil, m, o)
 	}
 	// The body of a single write cannot be null.
-	b := Batch{Messages: []Message{m}, IdempotencyKey: m.IdempotencyKey, TTL: m.TTL}
-	b.Messages[0].IdempotencyKey, b.Messages[0].TTL = "", 0
+	b := Batch{Messages: []Message{m}, IdempotencyKey: m.IdempotencyKey, TTL: m.TTL, Close: m.Close}
+	b.Messages[0].IdempotencyKey, b.Messages[0].TTL, b.Messages[0].Close = "", 0, false
 	results, err := t.writeBatch(ctx, b, o)
 	if len(results) == 0 {
 		return Placed{}, err
@@ -98,7 +98,7 @@ func (t *TopicHandle) writeBody(
 		}
 		header.Add("Log-Header", line)
 	}
-	o.TTL = m.TTL
+	o.TTL, o.close = m.TTL, m.Close
 	o.Delay, o.DeliverAt = max(m.Delay, 0).Truncate(time.Millisecond), m.DeliverAt
 	if m.Partition != nil {
 		o.Partition = *m.Partition
@@ -112,6 +112,8 @@ func (t *TopicHandle) writeBody(
 }
 
 func byteSequence(b []byte) string { return ":" + base64.StdEncoding.EncodeToString(b) + ":" }
+
+var errEmptyClose = fmt.Errorf("%w: closing a stream needs at least one record", ErrArgument)
 
 // WriteResult is the position or the error of one message.
 type WriteResult struct {
@@ -129,6 +131,9 @@ func (t *TopicHandle) writeBatch(ctx context.Context, b Batch, o ProduceOptions)
 	if err := checkTTL(b.TTL); err != nil {
 		return nil, err
 	}
+	if b.Close && len(b.Messages) == 0 {
+		return nil, errEmptyClose
+	}
 	header, err := idempotent(b.IdempotencyKey)
 	if err != nil || len(b.Messages) == 0 {
 		return nil, err
@@ -140,8 +145,8 @@ func (t *TopicHandle) writeBatch(ctx context.Context, b Batch, o ProduceOptions)
 			return nil, fmt.Errorf("message %d: %w", i, err)
 		}
 	}
-	o.IdempotencyKey, o.TTL = header.Get("Idempotency-Key"), b.TTL
-	ctx, span := t.app.tracer.startSend(ctx, t.name)
+	o.IdempotencyKey, o.TTL, o.close = header.Get("Idempotency-Key"), b.TTL, b.Close
+	ctx, span := t.app.tracer.startSend(t.app.withWriteWarnings(ctx, t.name), t.name)
 	err = t.app.Retry(ctx, func(ctx context.Context) error {
 		_, err := t.app.client.writeEntries(ctx, t.name, entries, o)
 		return err

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -128,7 +129,19 @@ func (w *Writer) WriteBody(ctx context.Context, r OutRecord, contentType string)
 
 // WriteIf appends records of one key, once, as [KeyHandle.WriteBatchIf] does, and returns the position of the last.
 func (w *Writer) WriteIf(ctx context.Context, lastOffset int64, records []OutRecord) (Placed, error) {
-	if err := checkConditional(lastOffset, len(records)); err != nil {
+	return w.writeAtomic(ctx, &lastOffset, false, records)
+}
+
+// WriteLast is WriteIf for records that close the key's stream. If lastOffset is nil, the write has no condition.
+func (w *Writer) WriteLast(ctx context.Context, lastOffset *int64, records []OutRecord) (Placed, error) {
+	if len(records) == 0 {
+		return Placed{}, errEmptyClose
+	}
+	return w.writeAtomic(ctx, lastOffset, true, records)
+}
+
+func (w *Writer) writeAtomic(ctx context.Context, lastOffset *int64, closes bool, records []OutRecord) (Placed, error) {
+	if err := checkConditional(*cmp.Or(lastOffset, new(NoOffset)), len(records)); err != nil {
 		return Placed{}, err
 	}
 	entries := plainEntries(nil, records)
@@ -136,7 +149,7 @@ func (w *Writer) WriteIf(ctx context.Context, lastOffset int64, records []OutRec
 		entries[i].message = new(messageState)
 	}
 	o := w.options
-	o.IdempotencyKey, o.expectKeyOffset = rand.Text(), &lastOffset
+	o.IdempotencyKey, o.expectKeyOffset, o.close = rand.Text(), lastOffset, closes
 	_, err := w.send(ctx, entries, o)
 	last := entries[len(entries)-1]
 	last.fail(err)

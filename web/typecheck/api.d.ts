@@ -64,7 +64,11 @@ declare namespace API {
   interface TopicPage { records: Record[]; cursor: string; more?: boolean }
   // Where a read resumes: at a cursor for all partitions, or at an offset for one.
   interface Rewind { partition: number; offset: number; rewound_from: number }
-  interface Position { cursor?: string; next_offset?: number }
+  interface Position { cursor?: string; next_offset?: number; closed?: boolean; may_be_truncated?: boolean }
+  interface Erasure {
+    id: string; state: string; requested_at: string; due_at: string;
+    remaining: { kind: string; partition?: number; node?: number; name?: string; until?: string; detail: string }[];
+  }
   interface Search {
     scanned_records: number; left_records: number; failed: number; first_failure?: string; type_mismatch?: string;
   }

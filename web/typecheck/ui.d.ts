@@ -43,7 +43,7 @@ declare global {
     type Link = (change: Params) => string;
     // RecordsView is the props of the views of the Records tab. partition is a number or 'all'.
     interface RecordsView { topic: API.Topic; partition: string; query: Query; to: Link; version: number }
-    type TailState = 'connecting' | 'live' | 'waiting' | 'stopped' | 'failed';
+    type TailState = 'connecting' | 'live' | 'waiting' | 'stopped' | 'failed' | 'closed';
     // LagRates are in records per second, over the last minute. idleSeconds is the longest time for which a consumer
     // has had lag without a commit.
     interface LagRates { commitRate: number; catchUpRate: number; idleSeconds: number; idleMember?: string }

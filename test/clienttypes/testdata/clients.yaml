@@ -49,7 +49,7 @@ go:
     NewToken: IssuedToken
     Partition Partition.MarshalJSON Partition.UnmarshalJSON: Partition
     PasswordResult: NewPassword
-    Placed: Produced
+    Placed reportWarnings: Produced
     Poll: GroupPoll
     Problem readProblem renewing.RoundTrip: Problem
     Problem.readRegistryError: RegistryError
@@ -146,7 +146,8 @@ go:
 
 python:
   passed: >-
-    Group GroupLag GroupOffsets GroupSummary Missed OffsetsReset Partition Problem Queue QueueSettings QueuePurged RegistryCompatibility
+    Erasure Group GroupLag GroupOffsets GroupSummary Missed OffsetsReset Partition Problem Queue QueueSettings QueuePurged
+    RegistryCompatibility
     RegistryError RegistryReference RegistrySchema Schedule ScheduleRun ScheduleSettings SignedURL Topic Transaction
     TransactionCommit TransactionResult WebhookAttempt
   copied:
@@ -162,7 +163,7 @@ python:
     Header: _records.py
     OffsetReset: _async/group.py
     PartitionList: _async/topic.py
-    Produced: _responses.py
+    Produced: _responses.py _async/transport.py
     Accepted: _responses.py
     QueueAck: _acks.py _async/job.py
     QueueAckResult: _acks.py
@@ -253,7 +254,7 @@ python:
 
 typescript:
   passed: >-
-    Group GroupLag GroupOffsets GroupSummary OffsetsReset Partition Problem Queue QueueJob QueueSettings QueuePurged
+    Erasure Group GroupLag GroupOffsets GroupSummary OffsetsReset Partition Problem Queue QueueJob QueueSettings QueuePurged
     RegistryCompatibility RegistryError RegistryReference RegistrySchema Schedule ScheduleRun ScheduleSettings SignedURL Topic
     Transaction TransactionCommit TransactionResult WebhookAttempt
   copied:
@@ -270,7 +271,7 @@ typescript:
     Missed: read.ts
     OffsetReset: group.ts
     PartitionList: topic.ts
-    Produced: write.ts
+    Produced: write.ts transport.ts
     Accepted: write.ts
     QueueAck: acknowledger.ts job.ts
     QueueAckResult: acknowledger.ts

@@ -66,8 +66,8 @@ export const readOnlyHint = 'Cannot be edited as text; copied unchanged';
 // In the form, changed lists the fields that the user has edited.
 function initialForm(target, record) {
   const form = {
-    target, partition: '', key: '', value: '', headers: '', expected: '', ttl: '', none: false, changed: [],
-    idempotencyKey: newIdempotencyKey(),
+    target, partition: '', key: '', value: '', headers: '', expected: '', ttl: '', none: false, closes: false,
+    changed: [], idempotencyKey: newIdempotencyKey(),
   };
   if (!record) return form;
   const readOnly = readOnlyFields(record);
@@ -117,7 +117,8 @@ export function Produce({topic, record: stored, close}) {
   const renewKey = () => setForm({...form, idempotencyKey: newIdempotencyKey()});
   const {inputs, query: schemas, loading} = useEncoding(original ? undefined : topic, record, renewKey);
   const expected = form.expected.trim() || undefined, ttl = form.ttl.trim() || undefined;
-  const query = {...schemas, expect_key_offset: expected, ttl}, expiry = expiryOf(record);
+  const query = {...schemas, expect_key_offset: expected, ttl, close: form.closes || undefined};
+  const expiry = expiryOf(record);
   const vars = {topic: form.target.trim()}, body = {records: [record]};
   const submit = async (event) => {
     event.preventDefault();
@@ -131,7 +132,7 @@ export function Produce({topic, record: stored, close}) {
   const address = kafkaAddress(useCluster());
   const commands = [
     ['Write this record', curl('POST', '/v1/topics/{topic}/batches', {vars, query, body})],
-    ...(original || query.schema || query.key_schema || expected || ttl
+    ...(original || query.schema || query.key_schema || expected || ttl || form.closes
       ? [] : kcatWriteCommands(address, vars.topic, record)),
   ];
   return html`
@@ -161,14 +162,16 @@ export function Produce({topic, record: stored, close}) {
           <textarea name="headers" rows="2" spellcheck=${false} value=${form.headers} disabled=${readOnly.headers}
             onInput=${text('headers')}></textarea>
         <//>
-        ${(record.key !== undefined || expected || ttl) && html`<div class="fields">
+        ${(record.key !== undefined || expected || ttl || form.closes) && html`<div class="fields">
           <${Field} label="Expected key offset" hint="Optional: that of the key's last record, or -1 for none">
             <input name="expected" autocomplete="off" value=${form.expected} onInput=${text('expected')} />
           <//>
-          <${Field} label="TTL" hint="Optional, in a compacted topic: for example 30s">
+          <${Field} label="TTL" hint="Optional, for example 30s. Without compaction, it erases the key's history">
             <input name="ttl" autocomplete="off" value=${form.ttl} onInput=${text('ttl')} />
           <//>
-        </div>`}
+        </div>
+        <label class="check"><input type="checkbox" name="closes" checked=${form.closes}
+          onChange=${(e) => set('closes', e.target.checked)} /> Close the key's stream with this record</label>`}
         ${expiry !== undefined && !ttl && !form.none && html`
           <p class="notice warn">This record keeps the expiry time ${time(expiry)}. Set a TTL to replace it.</p>`}
         <${RedriveNotice} queues=${dead?.queue ? [dead.queue] : []} />

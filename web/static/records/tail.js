@@ -29,6 +29,7 @@ const stateLabels = {
   waiting: 'Connection lost, reconnecting…',
   stopped: 'Stopped',
   failed: 'Failed',
+  closed: 'The stream of this key is closed',
 };
 
 // Tail shows records as they are written, newest first. The list is frozen while the pointer is on it or a record
@@ -51,7 +52,7 @@ export function Tail(/** @type {UI.RecordsView} */ {topic, partition, query, to}
   const kcatFlags = ['-C', '-t', name, ...(many ? [] : ['-p', partition]), '-o', 'end'];
   const commands = [['Stream new records', curlCommand(name, partition, filter)],
     ...(searchOf(query) ? [] : kcatCommands('Stream new records', address, kcatFlags))];
-  const stopped = state === 'stopped' || state === 'failed';
+  const stopped = ['stopped', 'failed', 'closed'].includes(state);
   const {seen} = latest, waiting = seen - shown.seen;
   const known = new Set(shown.records.map((/** @type {API.Record} */ r) => recordId(r, many)));
   const records = [...shown.records, ...expanded.filter((r) => !known.has(recordId(r, many)))];

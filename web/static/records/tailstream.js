@@ -26,7 +26,7 @@ const retryMs = 1000;
 
 // TailStream follows one partition, or all with partition 'all'. filter has the API parameters of a search. It
 // calls onRecords(records) and onState(state, problem). The states are connecting, live, waiting (to reconnect),
-// stopped and failed.
+// stopped, failed, and closed at the end of a key's stream.
 export class TailStream {
   /** @type {object | undefined} */ #attempt; // identifies the current connection attempt; earlier ones must stop
   /** @type {EventSource | FetchEventSource | undefined} */ #source;
@@ -99,7 +99,9 @@ export class TailStream {
     });
     source.addEventListener('records', (event) => this.onRecords(receive(event).records));
     source.addEventListener('heartbeat', receive);
-    source.addEventListener('end', receive); // the node closes the stream, and EventSource reconnects
+    source.addEventListener('end', (event) => { // after any other reason, EventSource reconnects
+      if (receive(event).reason === 'closed') this.#end('closed');
+    });
     source.addEventListener('error', (event) => {
       if (attempt === this.#attempt) this.#onError(source, event);
     });

@@ -3,9 +3,11 @@ import {useState} from 'preact/hooks';
 import {mapConcurrently} from '../api/bulk.js';
 import {del, get} from '../api/client.js';
 import {Records} from '../records/page.js';
+import {Erasure} from '../records/erase.js';
 import {ImportCSV} from '../records/import.js';
 import {Produce} from '../records/produce.js';
 import {searchOf} from '../records/search/query.js';
+import {isCompacted, Values} from '../records/values.js';
 import {Loaded, NameHeading, Tabs} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {count} from '../ui/format.js';
@@ -27,11 +29,14 @@ export function Topic(/** @type {{name: string, part?: string, query: UI.Query}}
   const changed = () => setVersion(version + 1);
   const tabs = [
     ['records', 'Records', href(['topics', name])],
+    ...(load.data && isCompacted(load.data) ? [['values', 'Values', href(['topics', name, 'values'])]] : []),
     ['partitions', 'Partitions', href(['topics', name, 'partitions'])],
     ['consumers', 'Consumers', href(['topics', name, 'consumers'])],
     ['configs', 'Configs', href(['topics', name, 'configs'])],
   ];
   const renderTab = (/** @type {API.Topic} */ topic) => {
+    if (part === 'values') return html`<${Values} topic=${topic} query=${query} version=${version} />`;
+    if (part === 'erasure') return html`<${Erasure} topic=${name} id=${query.id} />`;
     if (part === 'partitions') return html`<${Partitions} name=${name} />`;
     if (part === 'consumers') return html`<${Consumers} name=${name} />`;
     if (part === 'configs') return html`<${Configs} topic=${topic} changed=${() => { load.reload(); changed(); }} />`;

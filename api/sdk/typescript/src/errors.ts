@@ -8,7 +8,7 @@ export type Outcome = Wire["Problem"]["outcome"];
 export type ErrorCode =
   | Wire["ErrorCode"]
   | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed" | "producer_failed" | "callback_failed"
-  | "job_timeout" | "handlers_abandoned" | "job_not_started" | "postpone_unsupported"
+  | "job_timeout" | "handlers_abandoned" | "job_not_started" | "postpone_unsupported" | "lease_lost" | "history_truncated"
   | (string & {});
 
 /** The fields of a {@link ChronikError}. */
@@ -83,6 +83,18 @@ export class NotFoundError extends ChronikError {
 /** Status 409. */
 export class ConflictError extends ChronikError {
   override name = "ConflictError";
+}
+
+/** Status 409: the key's stream is closed, so it takes no more records. */
+export class StreamClosedError extends ConflictError {
+  override name = "StreamClosedError";
+  /** The offset of the record that has closed it. */
+  readonly currentOffset: number | undefined = this.problem?.current_offset;
+}
+
+/** Another client may acquire a lease, or already has. The code is `lease_lost`. */
+export class LeaseLostError extends ChronikError {
+  override name = "LeaseLostError";
 }
 
 /** Status 412: a condition such as `ifOffset` or `expectKeyOffset` did not hold. */
@@ -165,7 +177,8 @@ function classOf(status: number): typeof ChronikError {
 
 export function problemError(problem: Wire["Problem"], retryAfterMs?: number): ChronikError {
   const { code, detail, status, retryable, outcome } = problem;
-  return new (classOf(status))({ code, detail, status, retryable, outcome, problem, retryAfterMs: problem.retry_after_ms ?? retryAfterMs });
+  const kind = code === "stream_closed" ? StreamClosedError : classOf(status);
+  return new kind({ code, detail, status, retryable, outcome, problem, retryAfterMs: problem.retry_after_ms ?? retryAfterMs });
 }
 
 /** Returns a copy of an error with another outcome, for a caller that shares only its cause. */

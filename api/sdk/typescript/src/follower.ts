@@ -12,7 +12,7 @@ type Signed = string | URL | { url: string };
 /** Returns a new signed URL for `read` or `follow`, or the result of `sign`. The signal is aborted when nobody waits for it. */
 export type SignedURLSource = (signal: AbortSignal) => Signed | Promise<Signed>;
 
-const names = ["start", "until", "tail", "cursor", "limit", "clamp", "decode", "onError", "signal", "timeoutMs", "fetch"] as const;
+const names = ["start", "until", "tail", "cursor", "limit", "clamp", "requireComplete", "decode", "onError", "signal", "timeoutMs", "fetch"] as const;
 
 /** Options of {@link followSigned}. The URL decides the topic, the partition and the filters. */
 export type FollowSignedOptions = Pick<FollowOptions & ClientOptions, (typeof names)[number]>;

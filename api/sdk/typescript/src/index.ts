@@ -5,8 +5,9 @@ export type { Binary, Bytes } from "./bytes.js";
 export { Client, type ListOptions, type RequestOptions } from "./client.js";
 export type { ConsumeOptions, GroupBatch } from "./consumer.js";
 export {
-  AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, NetworkError, NotFoundError,
-  type Outcome, PermissionDeniedError, PreconditionFailedError, RateLimitError, RequestTimeoutError, UnavailableError, WebhookVerificationError,
+  AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, LeaseLostError, NetworkError,
+  NotFoundError, type Outcome, PermissionDeniedError, PreconditionFailedError, RateLimitError, RequestTimeoutError, StreamClosedError,
+  UnavailableError, WebhookVerificationError,
 } from "./errors.js";
 export { followSigned, type FollowSignedOptions, type SignedURLSource } from "./follower.js";
 export type { Group, ResetOptions } from "./group.js";
@@ -14,8 +15,9 @@ export type { Page, RecordIterator } from "./iterator.js";
 export { type FailureOptions, type Job, Postpone, Reject, Release } from "./job.js";
 export type { AttemptOptions, DeadLetter, DeadLetterOptions, DeadLetters, JobHandle, JobID } from "./jobs.js";
 export type { Int64 } from "./json.js";
-export type { Key } from "./key.js";
+export type { EraseOptions, Key } from "./key.js";
 export type { DeleteKeyOptions, GetOptions, Keys, ListKeysOptions, PutOptions, UpdateOptions } from "./keys.js";
+export type { Lease, LeaseOptions } from "./lease.js";
 export type { Message, MessageOptions, RecordHeaders } from "./message.js";
 export type { CallOptions, ClientOptions, ErrorListener } from "./options.js";
 export type { Delivery, Producer, ProducerOptions } from "./producer.js";

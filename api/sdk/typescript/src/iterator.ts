@@ -10,6 +10,10 @@ export interface Page {
   more: boolean;
   /** What a search has scanned for this page. */
   stats?: Wire["Search"];
+  /** Present if the read of a key has reached the end of a closed stream. */
+  streamClosed?: boolean;
+  /** Present if retention, a trim or compaction may have removed the first records of the key. */
+  mayBeTruncated?: boolean;
 }
 
 /**
@@ -27,6 +31,8 @@ export class RecordIterator implements AsyncIterableIterator<ChronikRecord> {
   #cursor: string | undefined;
   #pageCursor: string | undefined;
   #stats: Wire["Search"] | undefined;
+  #streamClosed = false;
+  #mayBeTruncated = false;
   #loading: Promise<IteratorResult<ChronikRecord, undefined>> | undefined;
 
   /** @internal */
@@ -48,6 +54,16 @@ export class RecordIterator implements AsyncIterableIterator<ChronikRecord> {
   /** For a search, the totals of all pages so far. If `failed` equals `scanned_records`, the expression is probably wrong. */
   get stats(): Wire["Search"] | undefined {
     return this.#stats;
+  }
+
+  /** Whether the read of a key has reached the end of a closed stream. */
+  get streamClosed(): boolean {
+    return this.#streamClosed;
+  }
+
+  /** Whether the read of a key has found that retention, a trim or compaction may have removed its first records. */
+  get mayBeTruncated(): boolean {
+    return this.#mayBeTruncated;
   }
 
   next(): Promise<IteratorResult<ChronikRecord, undefined>> {
@@ -99,6 +115,8 @@ export class RecordIterator implements AsyncIterableIterator<ChronikRecord> {
         this.#signal?.throwIfAborted();
         const { done, value: page } = await this.#pages.next();
         if (done || this.#left <= 0) break;
+        this.#streamClosed ||= page.streamClosed ?? false;
+        this.#mayBeTruncated ||= page.mayBeTruncated ?? false;
         if (page.stats) this.#stats = addStats(this.#stats, page.stats);
         [this.#records, this.#index, this.#pageCursor] = [page.records, 0, page.cursor || this.#cursor];
         if (page.records.length > 0) return this.#take();

@@ -1,17 +1,30 @@
-import { type Binary, type Bytes, isBinary, strictText, toBytes, wellFormed } from "./bytes.js";
+import { type Binary, type Bytes, isBinary, strictText, toBytes, uuid, wellFormed } from "./bytes.js";
 import { hasCode } from "./errors.js";
 import type { RecordIterator } from "./iterator.js";
 import type { DeleteKeyOptions, GetOptions, Keys, PutOptions } from "./keys.js";
+import * as known from "./known.js";
+import { Lease, type LeaseOptions } from "./lease.js";
 import type { Message } from "./message.js";
 import type { CallOptions } from "./options.js";
 import type { FollowOptions, ReadOptions } from "./read.js";
 import type { ChronikRecord, WriteResult } from "./record.js";
 import type { SignOptions } from "./sign.js";
-import { isObject } from "./warnings.js";
+import type { Transport } from "./transport.js";
+import { topicPath } from "./url.js";
+import { isObject, requireKnown } from "./warnings.js";
 import type { Wire } from "./wire.js";
-import type { BatchOptions, WriteOptions } from "./write.js";
+import type { BatchOptions, SchemaOptions, WriteOptions } from "./write.js";
+
+/** Options of {@link Key.erase}. */
+export interface EraseOptions extends CallOptions, Pick<SchemaOptions, "keySchema"> {
+  /** Removes the records from the files immediately, which rewrites segments. */
+  purge?: boolean | undefined;
+  /** Random by default. Pass your own, so that repeating the call spares the records written in between. */
+  idempotencyKey?: string | undefined;
+}
 
 interface KeyedTopic {
+  name: string;
   keys: Keys;
   write(value: unknown, options: WriteOptions): Promise<WriteResult>;
   writeBatch(messages: Iterable<Message>, options: BatchOptions): Promise<WriteResult[]>;
@@ -37,11 +50,13 @@ function* withKey(messages: Iterable<Omit<Message, "key">>, key: string | Bytes)
 export class Key {
   readonly #topic: KeyedTopic;
   readonly #key: string | Bytes;
+  readonly #transport: Transport;
 
   /** @internal */
-  constructor(topic: KeyedTopic, key: string | Binary) {
+  constructor(topic: KeyedTopic, key: string | Binary, transport: Transport) {
     if (typeof key !== "string" && !isBinary(key)) throw new TypeError(`the key must be a string or a Uint8Array, got ${key === null ? "null" : typeof key}`);
     this.#topic = topic;
+    this.#transport = transport;
     this.#key = typeof key === "string" ? wellFormed(key, "the key") : toBytes(key, "the key");
     if (this.#key.length === 0) throw new TypeError("the key must not be empty");
   }
@@ -74,7 +89,7 @@ export class Key {
     return this.#topic.read({ ...withoutKey(options), key: this.#key });
   }
 
-  /** Returns the key's records as they are written. */
+  /** Returns the key's records as they are written, until its stream is closed. With `start: "earliest"`, it begins with the earlier ones. */
   follow(options: Omit<FollowOptions, "key"> = {}): RecordIterator {
     return this.#topic.follow({ ...withoutKey(options), key: this.#key });
   }
@@ -97,5 +112,19 @@ export class Key {
   /** See {@link Keys.delete}. */
   async delete(options: DeleteKeyOptions = {}): Promise<void> {
     return this.#topic.keys.delete(this.#key, withoutKey(options));
+  }
+
+  /** Acquires the key as a lease, in a compacted topic. It throws a `PreconditionFailedError` if another client holds it. */
+  async lease(value: unknown, options: LeaseOptions): Promise<Lease> {
+    requireKnown("key.lease", options, ["ttlMs", ...known.signal]);
+    return Lease.acquire(this.#transport, this, value, options);
+  }
+
+  /** Removes all records of the key, which can then start again. They leave the files later: see `topic.waitForErasure`. */
+  async erase(options: EraseOptions = {}): Promise<Wire["Erasure"]> {
+    requireKnown("key.erase", options, ["purge", "idempotencyKey", "keySchema", ...known.call]);
+    const query = { key: this.#key, purge: options.purge, key_schema: options.keySchema };
+    const headers = { "idempotency-key": options.idempotencyKey ?? uuid() };
+    return this.#transport.json({ method: "DELETE", path: `${topicPath(this.#topic.name)}/records`, query, headers }, options);
   }
 }

@@ -21,7 +21,7 @@ export interface DeleteKeyOptions extends CallOptions, Pick<SchemaOptions, "keyS
 }
 
 /** Options of {@link Keys.put}. */
-export interface PutOptions extends DeleteKeyOptions, Omit<WriteOptions, "key" | "partition" | "timestamp" | "expectOffset" | "expectKeyOffset"> {
+export interface PutOptions extends DeleteKeyOptions, Omit<WriteOptions, "key" | "partition" | "timestamp" | "expectOffset" | "expectKeyOffset" | "close"> {
   /** Writes only if the key has no value. */
   ifAbsent?: boolean | undefined;
 }

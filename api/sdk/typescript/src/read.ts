@@ -28,7 +28,7 @@ export interface RangeOptions extends DecodeOptions {
   partition?: number | undefined;
   /** Starts at this offset instead of `start`. Requires `partition`. */
   offset?: number | undefined;
-  /** Starts this many offsets before the end of each partition, instead of `start`. */
+  /** Starts this many offsets before the end of each partition, or records before the end of `key`, instead of `start`. */
   tail?: number | undefined;
   /** Continues an earlier read, whatever the start is. Pass the same partition, filters and order again. */
   cursor?: string | undefined;
@@ -44,6 +44,8 @@ export interface RangeOptions extends DecodeOptions {
   isolation?: "read_committed" | "read_uncommitted" | undefined;
   /** Continues after records that were deleted before they were read, and passes `offset_trimmed` to `onError` instead of throwing it. */
   clamp?: boolean | undefined;
+  /** Throws `history_truncated` instead of printing a warning if the beginning of the history of `key` may be gone. */
+  requireComplete?: boolean | undefined;
 }
 
 /** Options of a read that ends at the end of the topic. */
@@ -88,6 +90,16 @@ export function reportMissed(report: ErrorListener, missed: Wire["Missed"] | und
   }
 }
 
+/** Returns what a page or an event says about a key's stream, and reports a history that may be truncated. */
+function streamStatus(transport: Transport, topic: string, body: StreamStatus, options: RangeOptions): Pick<Page, "streamClosed" | "mayBeTruncated"> {
+  if (body.may_be_truncated) {
+    const detail = `the beginning of a key's history in topic ${topic} may have been deleted; keep histories in a topic with retention.ms=-1 and no compaction`;
+    if (options.requireComplete) throw new NotFoundError({ code: "history_truncated", detail });
+    transport.warnings.warn(detail);
+  }
+  return { ...((body.closed || body.reason === "closed") && { streamClosed: true }), ...(body.may_be_truncated && { mayBeTruncated: true }) };
+}
+
 export function recordSource(topic: string, topicPath: string, options: RangeOptions, defaultStart?: string): Source {
   const { partition, offset, tail, key, where, order, isolation, clamp } = options;
   if (offset !== undefined && partition === undefined) throw new TypeError("offset requires partition, because each partition has its own offsets");
@@ -114,7 +126,8 @@ export async function* readPages(transport: Transport, { topic, path, query }: S
     const more = page.more ?? false;
     cursor = page.cursor;
     left = more ? left - page.records.length : 0;
-    yield { records: page.records.map((record) => new ChronikRecord(topic, record)), cursor, more, stats: page.search };
+    const status = streamStatus(transport, topic, page, options);
+    yield { records: page.records.map((record) => new ChronikRecord(topic, record)), cursor, more, stats: page.search, ...status };
   }
 }
 
@@ -180,14 +193,15 @@ export class Stream {
       for await (const { type, id, body } of events(call, exchange)) {
         reportMissed(this.#report, body.missed, topic);
         if (body.search?.type_mismatch) this.#transport.warnings.warn(`reading topic ${topic}: ${body.search.type_mismatch}`, `types ${topic} ${this.#options.where ?? ""}`);
+        const status = streamStatus(this.#transport, topic, body, this.#options);
         if (id !== undefined) {
           // A stream that fails right after its first heartbeat has made no progress.
           if (id !== this.#cursor) this.retries.reset();
           this.#timeouts = 0;
-          yield this.#advance(topic, body.records ?? [], id);
+          yield { ...this.#advance(topic, body.records ?? [], id), ...status };
         }
         if (type !== "end") continue;
-        if (body.reason === "end" || body.reason === "limit") return true;
+        if (body.reason === "end" || body.reason === "limit" || body.reason === "closed") return true;
         if (body.reason === "slow_reader") break;
         throw exchange.failure(new Error(`the stream ended with the reason ${body.reason}`));
       }
@@ -219,10 +233,12 @@ export async function* followPages(transport: Transport, source: Source, options
   }
 }
 
+type StreamStatus = Pick<Wire["TopicPage"], "closed" | "may_be_truncated"> & { reason?: string };
+
 interface StreamEvent {
   type: string;
   id: string | undefined;
-  body: { records?: (Wire["Record"] | RecordSpan)[]; reason?: string; missed?: Wire["Missed"]; search?: Wire["Search"] };
+  body: StreamStatus & { records?: (Wire["Record"] | RecordSpan)[]; missed?: Wire["Missed"]; search?: Wire["Search"] };
 }
 
 /** Returns the events of one connection. It never ends without an error. */

@@ -15,6 +15,7 @@ import { sign, type SignOptions } from "./sign.js";
 import { traceSend } from "./tracing.js";
 import type { Transport } from "./transport.js";
 import { segment, topicPath } from "./url.js";
+import { requireKnown } from "./warnings.js";
 import type { Wire } from "./wire.js";
 import { type BatchOptions, writeLines, type WriteOptions, writeRecord } from "./write.js";
 
@@ -56,7 +57,7 @@ export class Topic {
 
   /** Returns the records of one key. It throws a `TypeError` if the key is missing or empty. */
   key(key: string | Binary): Key {
-    return new Key(this, key);
+    return new Key(this, key, this.#transport);
   }
 
   /** Creates the topic, or throws `topic_exists`. If that has the outcome `unknown`, this call may have created it. */
@@ -100,6 +101,21 @@ export class Topic {
     await this.#transport.send({ method: "DELETE", path: this.#recordsOf(partition), query: { before } }, options);
   }
 
+  /** Returns the progress of `key.erase`. */
+  async erasure(id: string, options: CallOptions = {}): Promise<Wire["Erasure"]> {
+    requireKnown("topic.erasure", options, known.call);
+    return this.#transport.json({ method: "GET", path: `${this.#path}/erasures/${segment(id, "the erasure's id")}` }, options);
+  }
+
+  /** Resolves when the erased records have left all files. Without `purge`, or with restore points, that can take days, so pass a `signal`. */
+  async waitForErasure(id: string, options: CallOptions = {}): Promise<Wire["Erasure"]> {
+    for (let pauseMs = 100; ; pauseMs = Math.min(2 * pauseMs, 10_000)) {
+      const erasure = await this.erasure(id, options);
+      if (erasure.state === "done") return erasure;
+      await this.#transport.scopes.sleep(pauseMs, options.signal);
+    }
+  }
+
   /** Deletes the topic and all its records. */
   delete(options?: CallOptions): Promise<void> {
     this.#transport.warnings.check("topic.delete", options, known.call);
@@ -116,7 +132,7 @@ export class Topic {
     return traceSend(this.#transport, this.name, options, (traced) => writeRecord(this.#transport, this.name, value, traced));
   }
 
-  /** Writes records in one request, which is atomic only with `expectKeyOffset`. Throws a {@link BatchError} if only some are stored. */
+  /** Writes records in one request, which is atomic only with `expectKeyOffset` or `close`. Throws a {@link BatchError} if only some are stored. */
   async writeBatch(messages: Iterable<Message>, options: BatchOptions = {}): Promise<WriteResult[]> {
     this.#transport.warnings.check("topic.writeBatch", options, known.batch);
     const lines = Array.from(messages, (message) => {
@@ -125,6 +141,7 @@ export class Topic {
       return encodeMessage(message.value, message);
     });
     if (lines.length === 0 && "expectKeyOffset" in options) throw new TypeError("expectKeyOffset requires at least one message");
+    if (lines.length === 0 && options.close) throw new TypeError("close requires at least one message");
     if (lines.length === 0) return [];
     return traceSend(this.#transport, this.name, options, async (traced) => {
       const results = await writeLines(this.#transport, this.name, lines, traced);
@@ -161,8 +178,8 @@ export class Topic {
   }
 
   /**
-   * Returns records as they are written, until `limit`, `until` or a permanent error. After any other failure, it
-   * reconnects without a gap or a duplicate. `"latest"` is the end of the topic when the iteration first connects.
+   * Returns records as they are written, until `limit`, `until`, the end of a closed key or a permanent error. After any
+   * other failure, it reconnects without a gap or a duplicate. `"latest"` is the end of the topic when the iteration first connects.
    */
   follow(options: FollowOptions = {}): RecordIterator {
     this.#transport.warnings.check("topic.follow", options, known.follow);

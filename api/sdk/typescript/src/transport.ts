@@ -266,7 +266,7 @@ export class Transport {
       if (!isJson && response.status !== 204) throw invalidResponse(call, server);
       const empty = response.status === 204 || call.method === "HEAD";
       const body = empty ? undefined : raw ? parseJson(text) : parseResponse(text, options.decode);
-      if (call.method !== "GET") printWarnings(body);
+      if (call.method !== "GET") printWarnings(call, body, this.warnings);
       if ((response.status === 207 || call.path.endsWith("/ack")) && hasUnavailableResult(body)) this.#move(server);
       return { body: body as T, headers: response.headers, server };
     } catch (error) {
@@ -393,10 +393,12 @@ function hasUnavailableResult(body: unknown): boolean {
   return Array.isArray(results) && results.some(({ error }) => error?.retryable && error.status >= 503);
 }
 
-/** Prints what a change has discarded or widened. Unlike a wrong option, each occurrence matters. */
-function printWarnings(body: unknown): void {
+/** Prints what a change has discarded or widened. Unlike a wrong option, each occurrence matters, unless every new key repeats it. */
+function printWarnings({ path, query }: Call, body: unknown, once: Warnings): void {
   const warnings = (body as { warnings?: unknown } | null | undefined)?.warnings;
-  if (Array.isArray(warnings)) for (const warning of warnings) console.warn(`chronik: ${String(warning)}`);
+  if (!Array.isArray(warnings) || warnings.length === 0) return;
+  if (query?.["expect_key_offset"] !== undefined) once.warn(warnings.join("; "), path);
+  else for (const warning of warnings) console.warn(`chronik: ${String(warning)}`);
 }
 
 export function invalidResponse(call: Call, server: string): ChronikError {

@@ -71,6 +71,43 @@ export interface components {
         };
         /** @enum {string} */
         Encoding: "utf8" | "base64";
+        Erasure: {
+            id: string;
+            /** @description The path of the progress. */
+            url: string;
+            topic: string;
+            /**
+             * @description The state is `done` once `remaining` is empty.
+             * @enum {string}
+             */
+            state: "pending" | "done";
+            /** Format: date-time */
+            requested_at: string;
+            /**
+             * Format: date-time
+             * @description When the records leave all running replicas and standbys, and tiered storage, at the latest.
+             */
+            due_at: string;
+            remaining: components["schemas"]["ErasureHolder"][];
+            warnings?: string[];
+        };
+        /** @description A place that may still have the erased records. */
+        ErasureHolder: {
+            /** @description `replica`, `tiered_storage`, `backup`, `restore_points`, `standby` or `queue`. */
+            kind: string;
+            /** Format: int32 */
+            partition?: number;
+            /** Format: int32 */
+            node?: number;
+            /** @description The name of a standby or a queue. */
+            name?: string;
+            /**
+             * Format: date-time
+             * @description When the records leave it, if that is known.
+             */
+            until?: string;
+            detail: string;
+        };
         /**
          * @description A stable, machine-readable error code. `components.x-problems` lists the status, retryability, outcome and remedy of each code.
          * @enum {string}

@@ -32,8 +32,13 @@ export interface BatchOptions extends SchemaOptions, CallOptions {
    * `max.message.bytes` together. An explicit `undefined` is an error.
    */
   expectKeyOffset?: number;
-  /** The values expire this much later. Requires a compacted topic. Default: they are permanent. */
+  /** The keys expire this much later: their values in a compacted topic, and otherwise their whole histories. */
   ttlMs?: number | undefined;
+  /**
+   * Ends the key's stream with the last record. Followers end, and later writes throw a `StreamClosedError`. A batch is
+   * then atomic, as with `expectKeyOffset`.
+   */
+  close?: boolean | undefined;
 }
 
 /** Options of a write of one record. */
@@ -53,7 +58,7 @@ function batchQuery(options: BatchOptions): Query {
     throw new TypeError(`expectKeyOffset must be the offset of the key's last record, or -1 if it has none, got ${given}`);
   }
   const ttl = ttlMs === undefined ? undefined : `${Math.ceil(atLeast(1, ttlMs, "ttlMs"))}ms`;
-  return { acks, partition, expect_offset: expectOffset, expect_key_offset: expectKeyOffset, ttl, schema, key_schema: keySchema };
+  return { acks, partition, expect_offset: expectOffset, expect_key_offset: expectKeyOffset, ttl, close: options.close || undefined, schema, key_schema: keySchema };
 }
 
 function colons(data: string | Binary, what: string): string {

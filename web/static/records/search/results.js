@@ -3,6 +3,7 @@ import {Notice} from '../../ui/components.js';
 import {count} from '../../ui/format.js';
 import {html} from '../../ui/html.js';
 import {ActionsToolbar} from '../actions.js';
+import {EraseButton} from '../erase.js';
 import {AvailablePartitions} from '../noleader.js';
 import {readRequest} from '../position.js';
 import {Rows} from '../table.js';
@@ -23,11 +24,23 @@ export function SearchResults(/** @type {UI.RecordsView} */ {topic, partition, q
     <${ActionsToolbar} ...${{topic, partition, query, to, fault}} reload=${restart} />
     ${!fault && html`<${Progress} ...${progress} stop=${stop} /><${Notice} problem=${problem} />
       ${partition === 'all' && html`<${AvailablePartitions} ...${{topic, to, problem}} />`}`}
+    ${search.kind === 'key' && html`<${KeyStatus} topic=${topic} name=${search.text} ...${progress} />`}
     ${records.length > 0 && html`<${Rows} ...${{topic, partition, query, to, records}} label="Search results" />`}
     ${!fault && ['full', 'stopped', 'failed'].includes(state) && html`
       <nav class="pages" aria-label="Pages">
         <button type="button" data-next onClick=${resume}>Continue search</button></nav>`}
     ${state === 'done' && records.length === 0 && html`<p class="empty">${noMatchText(search)}</p>`}`;
+}
+
+function KeyStatus(/** @type {ScanProgress & {topic: API.Topic, name: string}} */ {topic, name, closed, truncated}) {
+  return html`
+    <div class="bar" data-key>
+      <${EraseButton} topic=${topic} name=${name} />
+      ${closed && html`<span class="badge" data-closed>closed</span>
+        <span class="muted">This key takes no more records.</span>`}
+    </div>
+    ${truncated && html`<p class="notice warn" data-truncated>The beginning of this key's history may have been deleted
+      by retention, a trim or compaction.</p>`}`;
 }
 
 // Progress also reports records for which the expression failed. If it fails for all, a field name is probably

@@ -13,6 +13,8 @@ import {recordId} from '../table.js';
  * @property {number} failed The number of records for which the expression failed.
  * @property {string} [failure] The first of those errors.
  * @property {string} [mismatch] The first comparison of a string with the number or boolean that it spells.
+ * @property {boolean} [closed] The key's stream is closed.
+ * @property {boolean} [truncated] The beginning of the key's history may be gone.
  * @property {UI.Problem} [problem]
  */
 
@@ -89,6 +91,7 @@ class Scan {
     this.#change({
       scanned: this.#before.scanned + scanned, left, failed: this.#before.failed + failed,
       failure: this.progress.failure ?? failure, mismatch: this.progress.mismatch ?? status.search.type_mismatch,
+      closed: this.progress.closed || status.closed, truncated: this.progress.truncated || status.may_be_truncated,
     });
   }
 

@@ -8,6 +8,7 @@ from ._async.job import AsyncJob
 from ._async.jobs import AsyncDeadLetters, AsyncJobHandle
 from ._async.key import AsyncKeyHandle
 from ._async.keys import AsyncKeys
+from ._async.lease import AsyncLease
 from ._async.member import AsyncGroupBatch
 from ._async.producer import AsyncDelivery, AsyncProducer
 from ._async.queue import AsyncQueue
@@ -27,6 +28,7 @@ from ._sync.job import Job
 from ._sync.jobs import DeadLetters, JobHandle
 from ._sync.key import KeyHandle
 from ._sync.keys import Keys
+from ._sync.lease import Lease
 from ._sync.member import GroupBatch
 from ._sync.producer import Delivery, Producer
 from ._sync.queue import Queue
@@ -43,6 +45,7 @@ from .errors import (
     ConflictError,
     InvalidRequestError,
     JobTimeoutError,
+    LeaseLostError,
     NetworkError,
     NotFoundError,
     PermissionDeniedError,
@@ -52,6 +55,7 @@ from .errors import (
     Reject,
     Release,
     RequestTimeoutError,
+    StreamClosedError,
     UnavailableError,
     WebhookVerificationError,
 )
@@ -67,6 +71,7 @@ __all__ = [
     "AsyncJobHandle",
     "AsyncKeyHandle",
     "AsyncKeys",
+    "AsyncLease",
     "AsyncProducer",
     "AsyncQueue",
     "AsyncRecords",
@@ -94,6 +99,8 @@ __all__ = [
     "JobTimeoutError",
     "KeyHandle",
     "Keys",
+    "Lease",
+    "LeaseLostError",
     "Message",
     "NetworkError",
     "NotFoundError",
@@ -113,6 +120,7 @@ __all__ = [
     "Schedule",
     "Schemas",
     "SearchOptions",
+    "StreamClosedError",
     "Topic",
     "Transactions",
     "UnavailableError",

@@ -13,9 +13,11 @@ from ._requests import Request, value_form
 from ._responses import problem_error, unexpected
 from ._retry import logger
 from ._times import Time, time_text
-from .errors import UnavailableError
+from .errors import NotFoundError, UnavailableError
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from . import types
     from ._sse import Event
 
@@ -40,6 +42,7 @@ class SearchOptions(TypedDict, total=False):
     decode: bool
     isolation: Literal["read_committed", "read_uncommitted"] | None
     clamp: bool
+    require_complete: bool
 
 
 class ReadOptions(SearchOptions, total=False):
@@ -49,7 +52,7 @@ class ReadOptions(SearchOptions, total=False):
         until: End before the first record of this time or a later one.
         partition: Read only this partition.
         offset: Start at this offset instead of `start`. Requires `partition`.
-        tail: Start this many offsets before the end of each partition instead of `start`.
+        tail: Start this many offsets before the end of each partition, or records before the end of `key`, instead of `start`.
         key: Return only the records with this key.
         where: Return only the records for which this CEL expression is true.
         limit: The total number of records.
@@ -58,6 +61,7 @@ class ReadOptions(SearchOptions, total=False):
         decode: Convert values that have a schema to JSON.
         isolation: "read_uncommitted" includes open and aborted transactions.
         clamp: Skip records that were deleted before they were read, instead of raising NotFoundError.
+        require_complete: Raise NotFoundError instead of logging a warning if the beginning of the history of `key` may be gone.
     """
 
     where: str | None
@@ -76,6 +80,10 @@ class Read:
     stats: types.Search | None = None
     ended: bool = False
     warned: bool = False
+    require_complete: bool = False
+    stream_closed: bool = False
+    may_be_truncated: bool = False
+    warn_once: Callable[[str, str], None] = lambda _subject, _text: None
 
     @property
     def done(self) -> bool:
@@ -97,6 +105,7 @@ class Read:
         if wire.get("warnings") and not self.warned:  # every page repeats them
             self.warned = True
             logger.warning("reading topic %s: %s", self.topic, "; ".join(wire["warnings"]))
+        self._note_status(wire)
         self.ended = not wire.get("more")
         return self._advance(wire, wire.get("cursor"))
 
@@ -127,8 +136,9 @@ class Read:
             error = problem_error(wire)
             error.outcome = "not_applied"
             raise error
+        self._note_status(wire)
         if event.name == "end":
-            if wire["reason"] not in ("end", "limit"):
+            if wire["reason"] not in ("end", "limit", "closed"):
                 raise UnavailableError(f"the node ended the stream: {wire['reason']}", code="stream_ended", status=503, retryable=True)
             self.ended = True
         self.stats = wire.get("search", self.stats)
@@ -136,6 +146,18 @@ class Read:
             self.warned = True
             logger.warning("reading topic %s: %s", self.topic, mismatch)
         return self._advance(wire, wire.get("cursor") or event.id)
+
+    def _note_status(self, wire: dict[str, Any]) -> None:
+        self.stream_closed |= wire.get("closed", False) or wire.get("reason") == "closed"
+        if wire.get("may_be_truncated"):
+            self.may_be_truncated = True
+            detail = (
+                f"the beginning of a key's history in topic {self.topic} may have been deleted: "
+                "keep histories in a topic with retention.ms=-1 and no compaction"
+            )
+            if self.require_complete:
+                raise NotFoundError(detail, code="history_truncated")
+            self.warn_once(f"read {self.topic}", detail)
 
     def _advance(self, wire: dict[str, Any], cursor: str | None) -> Page:
         for gap in wire.get("missed", ()):
@@ -149,7 +171,7 @@ class Read:
                 records, cursor = records[: self.remaining], self.cursor
             self.remaining -= len(records)
         self.cursor = cursor or self.cursor
-        return Page(records, self.cursor, not self.ended, wire.get("search"))
+        return Page(records, self.cursor, not self.ended, wire.get("search"), self.stream_closed, self.may_be_truncated)
 
 
 def plan_read(topic: str, topic_path: str, start: Time, options: ReadOptions, page_size: int = MAX_PAGE) -> Read:
@@ -174,7 +196,9 @@ def plan_read(topic: str, topic_path: str, start: Time, options: ReadOptions, pa
     }
     path = topic_path if partition is None else f"{topic_path}/partitions/{whole_number('partition', partition)}"
     remaining = None if limit is None else whole_number("limit", limit)
-    return Read(topic, path + "/records", query, options.get("cursor") or None, remaining, whole_number("page_size", page_size, 1))
+    read = Read(topic, path + "/records", query, options.get("cursor") or None, remaining, whole_number("page_size", page_size, 1))
+    read.require_complete = options.get("require_complete", False)
+    return read
 
 
 def _add_stats(total: types.Search | None, page: types.Search) -> types.Search:

@@ -88,13 +88,15 @@ class Record(Payload):
 class Page:
     """One response of a read. `cursor` continues after its records, and `more` says whether there are any.
 
-    In a search, `stats` describes what was scanned for this page.
+    In a search, `stats` describes what was scanned for this page. `stream_closed` and `may_be_truncated` are as in Records.
     """
 
     records: list[Record]
     cursor: str | None
     more: bool
     stats: types.Search | None = None
+    stream_closed: bool = False
+    may_be_truncated: bool = False
 
 
 def record_fields(wire: dict[str, Any], topic: str = "") -> tuple[Any, ...]:

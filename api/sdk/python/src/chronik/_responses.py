@@ -39,7 +39,7 @@ def _class_of(status: int) -> type[ChronikError]:
 def problem_error(problem: dict[str, Any]) -> ChronikError:
     """Convert a problem, from a response, a result of a batch or an event."""
     status, wait = problem.get("status", 500), problem.get("retry_after_ms")
-    return _class_of(status)(
+    return (errors.StreamClosedError if problem["code"] == "stream_closed" else _class_of(status))(
         problem.get("detail") or problem.get("title", ""),
         code=problem["code"],
         status=status,

@@ -37,9 +37,9 @@ def batch_request(
     return Request("POST", topic_path + "/batches", query, body, headers=headers, traceparent=traceparent, idempotent=True)
 
 
-def key_query(ttl: Duration | None, expect_key_offset: int | None = OMITTED) -> dict[str, object]:
-    """Return the parameters for the expiry time and the condition of a key."""
-    query: dict[str, object] = {}
+def key_query(ttl: Duration | None, expect_key_offset: int | None = OMITTED, *, close: bool = False) -> dict[str, object]:
+    """Return the parameters for the expiry time, the condition and the end of a key."""
+    query: dict[str, object] = {"close": True} if close else {}
     if ttl is not None:
         ttl_ms = millis("ttl", ttl)
         if not ttl_ms:

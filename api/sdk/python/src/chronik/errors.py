@@ -81,6 +81,19 @@ class ConflictError(ChronikError):
     """The request conflicts with the state of the resource (409)."""
 
 
+class StreamClosedError(ConflictError):
+    """The key's stream is closed, so it takes no more records (409)."""
+
+    @property
+    def current_offset(self) -> int | None:
+        """The offset of the record that has closed it."""
+        return self.problem.get("current_offset")
+
+
+class LeaseLostError(ChronikError):
+    """Another client may acquire a lease, or already has. The code is "lease_lost"."""
+
+
 class PreconditionFailedError(ChronikError):
     """A condition such as if_offset or expect_key_offset does not hold (412)."""
 

@@ -26,6 +26,28 @@ class ConfigEntry(TypedDict):
 Encoding: TypeAlias = Literal["utf8", "base64"]
 
 
+class ErasureHolder(TypedDict):
+    """
+    A place that may still have the erased records.
+    """
+
+    kind: str
+    """
+    `replica`, `tiered_storage`, `backup`, `restore_points`, `standby` or `queue`.
+    """
+    partition: NotRequired[int]
+    node: NotRequired[int]
+    name: NotRequired[str]
+    """
+    The name of a standby or a queue.
+    """
+    until: NotRequired[str]
+    """
+    When the records leave it, if that is known.
+    """
+    detail: str
+
+
 class GroupOffset(TypedDict):
     topic: str
     partition: int
@@ -811,6 +833,26 @@ class WriteRules(TypedDict):
     """
     True if the topic validates records against schemas. Otherwise absent.
     """
+
+
+class Erasure(TypedDict):
+    id: str
+    url: str
+    """
+    The path of the progress.
+    """
+    topic: str
+    state: Literal["pending", "done"]
+    """
+    The state is `done` once `remaining` is empty.
+    """
+    requested_at: str
+    due_at: str
+    """
+    When the records leave all running replicas and standbys, and tiered storage, at the latest.
+    """
+    remaining: list[ErasureHolder]
+    warnings: NotRequired[list[str]]
 
 
 class GroupLag(TypedDict):

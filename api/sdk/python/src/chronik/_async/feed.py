@@ -133,6 +133,16 @@ class AsyncRecords(runtime.Closable):
         """What a search has scanned so far, and on how many records its expression failed."""
         return self._read.stats
 
+    @property
+    def stream_closed(self) -> bool:
+        """Whether the read of a key has reached the end of a closed stream."""
+        return self._read.stream_closed
+
+    @property
+    def may_be_truncated(self) -> bool:
+        """Whether the read of a key has found that retention, a trim or compaction may have removed its first records."""
+        return self._read.may_be_truncated
+
     def __aiter__(self) -> Self:
         return self
 
@@ -163,6 +173,7 @@ class AsyncRecords(runtime.Closable):
 
 def paged(transport: AsyncTransport, read: Read) -> AsyncFeed[Page]:
     """Read JSON pages until the end."""
+    read.warn_once = transport.warn_once
 
     async def pages(_: Control) -> AsyncGenerator[Page, None]:
         while not read.done:
@@ -173,6 +184,7 @@ def paged(transport: AsyncTransport, read: Read) -> AsyncFeed[Page]:
 
 def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) -> AsyncFeed[Page]:
     """Read event streams, each from where the previous one broke."""
+    read.warn_once = transport.warn_once
 
     async def pages(control: Control) -> AsyncGenerator[Page, None]:
         # With a position from the start, no break can move "latest" past a record.

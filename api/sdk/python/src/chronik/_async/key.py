@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Literal, Protocol, TypedDict
+from typing import TYPE_CHECKING, Literal, Protocol, TypedDict, cast
 
 from .._messages import Headers, Key, Message, require_message, to_bytes
 from .._reads import MAX_PAGE, ReadOptions
+from .._requests import Request, idempotency_header, segment
 from ..errors import NotFoundError
+from .lease import AsyncLease
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from .._writes import Acks, SchemaVersion
     from .feed import AsyncRecords
     from .keys import AsyncKeys
-    from .transport import OnError
+    from .transport import AsyncTransport, OnError
 
 Operation = Literal["read", "follow", "get_key", "write"]
 
@@ -45,6 +47,7 @@ class _BatchOptions(_RequestOptions, total=False):
     partition: int | None
     expect_offset: int | None
     expect_key_offset: int
+    close: bool
 
 
 class _WriteOptions(_RecordOptions, _BatchOptions, total=False):
@@ -77,11 +80,12 @@ class _Topic(Protocol):
 class AsyncKeyHandle:
     """One key of a topic. Get it with Topic.key. No option of its methods can select another key."""
 
-    def __init__(self, topic: _Topic, key: Key) -> None:
+    def __init__(self, topic: _Topic, key: Key, transport: AsyncTransport) -> None:
         self._key = to_bytes("key", key)
         if not self._key:
             raise ValueError("key must not be empty")
         self._topic = topic
+        self._transport = transport
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._topic.name!r}, {self._key!r})"
@@ -111,7 +115,10 @@ class AsyncKeyHandle:
         return self._topic.read(start, page_size=page_size, **self._with_key(options))
 
     def follow(self, start: Time = "latest", *, on_error: OnError | None = None, **options: Unpack[ReadOptions]) -> AsyncRecords:
-        """Iterate over the key's records as they are written. See Topic.follow."""
+        """Iterate over the key's records as they are written, until its stream is closed. See Topic.follow.
+
+        Pass "earliest" to also get those that were written before the first iteration.
+        """
         return self._topic.follow(start, on_error=on_error, **self._with_key(options))
 
     async def sign(self, operation: Operation = "read", **options: Unpack[_SignOptions]) -> types.SignedURL:
@@ -135,6 +142,24 @@ class AsyncKeyHandle:
     async def delete(self, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
         """Remove the key's value in a compacted topic. See Keys.delete."""
         await self._topic.keys.delete(self._key, if_offset=if_offset, key_schema=key_schema)
+
+    def lease(self, value: object, *, ttl: Duration) -> AsyncLease:
+        """Return a lease on the key in a compacted topic, which a `with` block acquires, renews and releases. See Lease."""
+        return AsyncLease(self._transport, self._topic.name, self._key, value, ttl)
+
+    async def erase(
+        self, *, purge: bool = False, idempotency_key: str | None = None, key_schema: SchemaVersion | None = None
+    ) -> types.Erasure:
+        """Remove all records of the key, which can then start again. They leave the files later: see Topic.wait_for_erasure.
+
+        Args:
+            purge: Remove them from the files immediately, which rewrites segments.
+            idempotency_key: Random by default. Pass your own, so that repeating this call spares the records written in between.
+        """
+        path = f"/v1/topics/{segment('topic', self._topic.name)}/records"
+        query = {"key": self._key, "purge": purge, "key_schema": key_schema}
+        request = Request("DELETE", path, query, headers=[idempotency_header(idempotency_key)])
+        return cast("types.Erasure", await self._transport.call(request))
 
     def _keyed(self, message: Message) -> Message:
         require_message(message)

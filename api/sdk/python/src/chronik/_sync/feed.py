@@ -134,6 +134,16 @@ class Records(runtime.Closable):
         """What a search has scanned so far, and on how many records its expression failed."""
         return self._read.stats
 
+    @property
+    def stream_closed(self) -> bool:
+        """Whether the read of a key has reached the end of a closed stream."""
+        return self._read.stream_closed
+
+    @property
+    def may_be_truncated(self) -> bool:
+        """Whether the read of a key has found that retention, a trim or compaction may have removed its first records."""
+        return self._read.may_be_truncated
+
     def __iter__(self) -> Self:
         return self
 
@@ -164,6 +174,7 @@ class Records(runtime.Closable):
 
 def paged(transport: Transport, read: Read) -> Feed[Page]:
     """Read JSON pages until the end."""
+    read.warn_once = transport.warn_once
 
     def pages(_: Control) -> Generator[Page, None]:
         while not read.done:
@@ -174,6 +185,7 @@ def paged(transport: Transport, read: Read) -> Feed[Page]:
 
 def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed[Page]:
     """Read event streams, each from where the previous one broke."""
+    read.warn_once = transport.warn_once
 
     def pages(control: Control) -> Generator[Page, None]:
         # With a position from the start, no break can move "latest" past a record.

@@ -24,9 +24,10 @@ from .._reads import MAX_PAGE, ReadOptions, SearchOptions, plan_read
 from .._records import Page, Record, WriteResult, record_fields
 from .._requests import OMITTED, Request, fields, idempotency_header, names, segment, value_form
 from .._responses import write_result
+from .._retry import Retry
 from .._times import Duration, Time, seconds
 from .._writes import Acks, SchemaVersion, batch_request, key_query, public_result
-from ..errors import BatchError, ChronikError
+from ..errors import BatchError, ChronikError, RequestTimeoutError
 from .batch import write_batch
 from .feed import Feed, Records, followed, paged
 from .key import KeyHandle, Operation
@@ -54,7 +55,7 @@ class Topic:
 
     def key(self, key: Key) -> KeyHandle:
         """Return the records of one key, without a request. A key that is None or empty is an error, and never means all keys."""
-        return KeyHandle(self, key)
+        return KeyHandle(self, key, self._transport)
 
     def create(
         self, *, partitions: int | None = None, replication_factor: int | None = None, configs: Mapping[str, str | int | bool] | None = None
@@ -96,6 +97,24 @@ class Topic:
         """Delete the topic and its records."""
         self._transport.delete(Request("DELETE", self._path))
 
+    def erasure(self, erasure_id: str) -> types.Erasure:
+        """Return the progress of KeyHandle.erase."""
+        return cast("types.Erasure", self._transport.call(Request("GET", f"{self._path}/erasures/{segment('erasure_id', erasure_id)}")))
+
+    def wait_for_erasure(self, erasure_id: str, *, timeout: Duration = math.inf) -> types.Erasure:
+        """Return when the erased records have left all files, or raise RequestTimeoutError with what still has them.
+
+        Without `purge`, or with restore points, that can take days.
+        """
+        retry = Retry(seconds("timeout", timeout), first=0.1, longest=10)
+        while (erasure := self.erasure(erasure_id))["state"] != "done":
+            pause = retry.next_pause()
+            if pause is None:
+                remaining = "; ".join(holder["detail"] for holder in erasure["remaining"])
+                raise RequestTimeoutError(f"erasure {erasure_id} is still pending: {remaining}", code="timeout", retryable=True)
+            self._transport.pause(pause)
+        return erasure
+
     def write(
         self,
         value: object,
@@ -111,6 +130,7 @@ class Topic:
         expect_offset: int | None = None,
         expect_key_offset: int = OMITTED,
         ttl: Duration | None = None,
+        close: bool = False,
         acks: Acks | None = None,
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
@@ -124,13 +144,14 @@ class Topic:
             expect_offset: Raise PreconditionFailedError unless the record gets this offset. Requires `partition`.
             expect_key_offset: Raise PreconditionFailedError unless the key's last record has this offset, or with -1,
                 unless it has none. None is an error. The result has the offset for the next write.
-            ttl: The value expires this much later. Requires a compacted topic.
+            ttl: The key expires this much later: its value in a compacted topic, and otherwise its whole history.
+            close: End the key's stream with this record. Followers end, and later writes raise StreamClosedError.
             acks: When the node responds. The default is "all".
             schema: The version of the topic's schema that encodes the value, which must be JSON.
             key_schema: The same for the key, which must be JSON text.
             traceparent: Overrides that of the client.
         """
-        key_options = key_query(ttl, expect_key_offset)
+        key_options = key_query(ttl, expect_key_offset, close=close)
         query = {"expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema, **key_options}
         message = Message(value, key, headers=headers, timestamp=timestamp, delay=delay, deliver_at=deliver_at)
         if value is None:  # the body of a single write cannot be null
@@ -173,6 +194,7 @@ class Topic:
         expect_offset: int | None = None,
         expect_key_offset: int = OMITTED,
         ttl: Duration | None = None,
+        close: bool = False,
         acks: Acks | None = None,
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
@@ -183,9 +205,9 @@ class Topic:
         A batch is not atomic: BatchError means that only some records are stored. If a partition gets more than 3,000
         records or the topic's max.message.bytes, a retry can change their order. A producer has no such limit.
 
-        With `expect_key_offset`, it is atomic. Its records must then have one key, and fit into max.message.bytes together.
+        With `expect_key_offset` or `close`, it is atomic. Its records must then have one key, and fit into max.message.bytes together.
         """
-        key_options = key_query(ttl, expect_key_offset)
+        key_options = key_query(ttl, expect_key_offset, close=close)
         lines = []
         for message in messages:
             require_message(message)
@@ -193,8 +215,8 @@ class Topic:
                 raise ValueError(f"a message names the topic {message.topic!r}: use Client.transaction to write to several topics")
             lines.append(encode_message(message, self._transport.encode))
         if not lines:
-            if expect_key_offset is not OMITTED:
-                raise ValueError("expect_key_offset requires at least one message")
+            if expect_key_offset is not OMITTED or close:
+                raise ValueError(f"{'close' if close else 'expect_key_offset'} requires at least one message")
             return []
         query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
         request = batch_request(self._path, lines, {**query, **key_options}, idempotency_key, traceparent)

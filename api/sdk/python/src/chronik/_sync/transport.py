@@ -71,7 +71,7 @@ class Transport:
         self._token = token
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
         self.on_error = on_error
-        self._lossy_topics: set[str] = set()
+        self._warned: set[str] = set()
 
     def copy(self) -> Transport:
         """Return a transport with options of its own and the same connections."""
@@ -223,22 +223,27 @@ class Transport:
             lanes.append(lane)
             gate.leave()
 
-    def _warn_of_lost_records(self, topic_path: str, ranges: str) -> None:
-        if topic_path not in self._lossy_topics:
-            self._lossy_topics.add(topic_path)
-            logger.warning("keys of %s may have outdated values, because newer records were lost to damage: %s", topic_path, ranges)
+    def warn_once(self, subject: str, text: str) -> None:
+        """Log the first warning about a topic, which each of its keys would repeat."""
+        if subject not in self._warned:
+            self._warned.add(subject)
+            logger.warning("%s", text)
 
     def _exchange(self, request: Request, lane: int | None) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
         exchange = Exchange(self, request, lane)
         with exchange as response:
             if "/keys/" in request.path and "log-missed" in response.headers:
-                self._warn_of_lost_records(request.path.partition("/keys/")[0], response.headers["log-missed"])
+                topic, ranges = request.path.partition("/keys/")[0], response.headers["log-missed"]
+                self.warn_once(topic, f"keys of {topic} may have outdated values, because newer records were lost to damage: {ranges}")
             document = parse(request, response, read_body(response, deadline))
         if error := unavailable_result(request, response, document):
             self.failed(exchange, request, error)
-        if request.method != "GET" and isinstance(document, dict):
-            for warning in document.get("warnings") or ():
+        warnings = document.get("warnings") if request.method != "GET" and isinstance(document, dict) else None
+        if warnings and "expect_key_offset" in request.query:
+            self.warn_once(request.path, "; ".join(warnings))
+        else:
+            for warning in warnings or ():
                 logger.warning("%s", warning)
         return document
 
