@@ -13,6 +13,7 @@ import {newIdempotencyKey} from './produce.js';
 const recordsPath = '/v1/topics/{topic}/records';
 const progressMs = 2000;
 
+// EraseButton asks for a confirmation, erases the key, and opens the progress.
 export function EraseButton(/** @type {{topic: API.Topic, name: string}} */ {topic, name}) {
   const [open, setOpen] = useState(false);
   return html`
@@ -40,6 +41,7 @@ function EraseKey(/** @type {UI.Dialog & {topic: string, name: string}} */ {topi
     <//>`;
 }
 
+// Erasure shows what still has the records, until nothing does.
 export function Erasure(/** @type {{topic: string, id: string}} */ {topic, id}) {
   const vars = {topic, erasure: id};
   const load = useLoad((signal) => get('/v1/topics/{topic}/erasures/{erasure}', {vars, signal}), [id],
