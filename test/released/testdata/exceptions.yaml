@@ -240,6 +240,15 @@
     - "server: KeyHash: new exported name"
     - "server: Losses: new exported name"
 
+- reason: The node passes the cluster time to the released packages that exchange it, and that set and check the expiry of keys.
+  changes:
+    - "api: Deps.ClockOffsets: new exported name"
+    - "api: Deps.ClusterTime: new exported name"
+    - "server/cluster: Cluster.ReadClock: new exported name"
+    - "server/cluster: Options.Clock: new exported name"
+    - "server/internal/domain: Options.ClusterTime: new exported name"
+    - "server/replica: Options.ClusterTime: new exported name"
+
 - reason: The backup tool leaves out a delivery state that has lost a part to damage.
   changes:
     - "server/queue/staterecord: State.Intact: new exported name"
