@@ -18,7 +18,7 @@ import (
 // other, so one is always intact. A journal file is recycled only after neither checkpoint file needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
-	checkpointVersion = 5 // the newest version that this release reads
+	checkpointVersion = 6 // the newest version that this release reads
 	checkpointHeader  = 96
 )
 
@@ -28,6 +28,7 @@ const (
 	abortsVersion = 3 // segEntry.Aborts
 	purgedVersion = 4 // logEntry.Purged
 	gapsVersion   = 5 // segEntry.SourceGaps and OnlyHoles
+	erasedVersion = 6 // logEntry.Erased
 )
 
 func (s *Store) checkpointName(copy int) string {
@@ -43,6 +44,8 @@ type checkpoint struct {
 	Clock int64  // the store's own time at the checkpoint, in Unix milliseconds; see the type clock
 	Start journal.Start
 	Logs  []logEntry
+	// WipeDue means that files may have removed records. It is stored negated, so it is set in checkpoints of 0.5.0.
+	WipeDue bool
 }
 
 // logEntry describes the part of a log that is durable in segments.
@@ -55,6 +58,7 @@ type logEntry struct {
 	HW          int64
 	Cleaned     int64
 	Purged      int64
+	Erased      int64
 	Broken      string // why the log is unusable; empty if it is usable
 	Epochs      epochs
 	Segs        []segEntry
@@ -166,7 +170,7 @@ func (s *Store) capture() (c checkpoint, minLSN uint64) {
 			}
 		}
 	}
-	c.Files = s.lastFileNumber.Load()
+	c.Files, c.WipeDue = s.lastFileNumber.Load(), s.wipes.due()
 	return c, minLSN
 }
 
@@ -201,7 +205,7 @@ func (l *Log) entry() (e logEntry, ok bool) {
 	}
 	e = logEntry{
 		ID: l.id, Incarnation: l.incarnation, LSN: l.recoveryLSN(), Start: l.start.Load(), Empty: l.emptyBase,
-		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), log: l,
+		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), Erased: l.erased, log: l,
 	}
 	if l.unusable != nil {
 		e.Broken, e.LSN = l.unusable.Error(), l.s.journaled.Load()
@@ -303,6 +307,9 @@ func (c *checkpoint) encode() []byte {
 	if c.Start.Begun {
 		b[12] = 1
 	}
+	if !c.WipeDue {
+		b[13] = 1
+	}
 	for i, v := range []uint64{
 		c.Seq, c.LSN, c.Files, uint64(c.Clock), c.Start.Seq, c.Start.LSN, c.Start.Cycle,
 	} {
@@ -321,13 +328,16 @@ func (c *checkpoint) encode() []byte {
 func (c *checkpoint) version() uint32 {
 	version := uint32(1)
 	for i := range c.Logs {
+		if c.Logs[i].Erased > 0 {
+			return erasedVersion
+		}
 		if c.Logs[i].Purged != c.Logs[i].Cleaned {
-			version = purgedVersion
+			version = max(version, purgedVersion)
 		}
 		for j := range c.Logs[i].Segs {
 			switch e := &c.Logs[i].Segs[j]; {
 			case e.SourceGaps:
-				return gapsVersion
+				version = gapsVersion
 			case e.Aborts:
 				version = max(version, abortsVersion)
 			case e.Late != 0:
@@ -350,7 +360,7 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	}
 	v := func(i int) uint64 { return binary.LittleEndian.Uint64(b[16+8*i:]) }
 	c = checkpoint{
-		Store: store, Seq: v(0), LSN: v(1), Files: v(2), Clock: int64(v(3)),
+		Store: store, Seq: v(0), LSN: v(1), Files: v(2), Clock: int64(v(3)), WipeDue: b[13] == 0,
 		Start: journal.Start{Seq: v(4), Begun: b[12] == 1, LSN: v(5), Cycle: v(6)},
 	}
 	length, count := v(7), int(binary.LittleEndian.Uint32(b[80:]))
