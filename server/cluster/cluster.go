@@ -113,7 +113,7 @@ type callKey struct {
 	member bool // it dials memberAddress
 }
 
-// New makes a cluster that serves and asks nothing yet.
+// New makes a cluster that asks nothing yet, and serves only ReadClock.
 func New(o Options) *Cluster {
 	if o.Full == nil {
 		o.Full = func() bool { return false }
@@ -136,6 +136,9 @@ func New(o Options) *Cluster {
 		Metadata: o.Metadata, Logger: o.Logger, Rules: o.Rules, Probe: c.probe, Yield: c.yield,
 		Leads: o.Leads, Fenced: o.Fenced, Transfer: o.Transfer,
 	})
+	if o.Clock != nil { // nodes that start together need each other's clocks before they serve anything else
+		c.serveHeartbeats()
+	}
 	return c
 }
 
@@ -155,6 +158,10 @@ func (c *Cluster) Serve(local Local, groups forward.Groups) {
 	c.o.Endpoint.Handle(wire.ClassReplication, func(ctx context.Context, conn *wire.Conn) {
 		c.ended("replication", conn, c.followers.Serve(ctx, conn, conn.Remote().Node, local))
 	})
+	c.serveHeartbeats()
+}
+
+func (c *Cluster) serveHeartbeats() {
 	c.o.Endpoint.Handle(wire.ClassHeartbeat, func(ctx context.Context, conn *wire.Conn) {
 		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata, conn.Remote().Node, c.o.Clock}))
 		c.controller.Hungup(ctx, conn.Remote().Node)

@@ -355,8 +355,8 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.services = []service{n.objects.backup, n.mirrors, n.schedules}
-	running := n.peers.run(n.broker.Local(), n.peerServices())
-	n.keepClusterTime(ctx, running)
+	n.clock.Learn(ctx, n.clockPeers(), n.log) // before the node leads or serves anything
+	n.keepClusterTime(n.peers.run(n.broker.Local(), n.peerServices()))
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

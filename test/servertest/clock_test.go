@@ -43,6 +43,13 @@ func TestWrongClockGrantsNoLeaseTwice(t *testing.T) {
 			for i := range leases {
 				acquire(i, 1, 412)
 			}
+			c.Stop(c.Nodes...)
+			if err := c.Start(); err != nil {
+				t.Fatal(err)
+			}
+			for i := range leases {
+				acquire(i, i, 412)
+			}
 			call(t, c.Nodes[1], "PUT /v1/topics/locks/keys/brief?ttl=1ms", "v").want(t, 201)
 			wait.Until(t, "the tombstone", func() bool { return keyHistory(t, c.Nodes[0], "locks", "brief") == "v-" })
 

@@ -2,9 +2,9 @@
 //
 // The cluster time advances with each node's monotonic clock, so a jump of a wall clock does not move it. Nodes follow
 // the controller's cluster time, and a new controller continues the time that it has followed. The controller
-// corrects it only while the wall clocks of a majority of the voters are all ahead of it or all behind it.
+// corrects it only while the wall clocks of a majority of the nodes are all ahead of it or all behind it.
 // Nothing is stored: a node that starts takes the time from a peer, and after a restart of all nodes, the controller
-// takes it from the voters' wall clocks.
+// takes it from the wall clocks.
 package clustertime
 
 import (
@@ -120,10 +120,11 @@ func (c *Clock) update(ctx context.Context, peers Peers) (older bool) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	controller, voters, learners := peers.Members()
-	r := round{controller: controller, voters: voters, readings: make([]reading, 1)}
+	nodes := slices.Compact(slices.Sorted(slices.Values(slices.Concat(voters, learners))))
+	r := round{controller: controller, nodes: nodes, voters: voters, readings: make([]reading, 1)}
 	var mu sync.Mutex
 	var reads sync.WaitGroup
-	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(voters, learners)))) {
+	for _, node := range nodes {
 		if node == c.node {
 			continue
 		}

@@ -20,6 +20,7 @@ func walls(voters int32, uptime time.Duration, offsets ...time.Duration) round {
 	for id := range voters {
 		r.voters = append(r.voters, id+1)
 	}
+	r.nodes = r.voters
 	for i, d := range offsets {
 		r.readings = append(r.readings, reading{node: int32(i + 1), wall: span{d, d}})
 	}
@@ -29,6 +30,11 @@ func walls(voters int32, uptime time.Duration, offsets ...time.Duration) round {
 // with gives a node of the round a cluster time, and names the controller.
 func (r round) with(controller, node int32, cluster span) round {
 	r.controller, r.readings[node-1].cluster = controller, &cluster
+	return r
+}
+
+func (r round) soleVoter() round {
+	r.voters = r.voters[:1]
 	return r
 }
 
@@ -47,6 +53,9 @@ func TestNext(t *testing.T) {
 		"a disagreement waits for the third":      {state{}, walls(3, 0, 0, -skew), unknown},
 		"and then takes the earlier clock":        {state{}, walls(3, foundAfter, 0, -skew), -skew},
 		"two nodes take the earlier clock":        {state{}, walls(2, 0, 0, -skew), -skew},
+		"a sole voter waits for its learner":      {state{}, walls(2, 0, 0).soleVoter(), unknown},
+		"but not for long":                        {state{}, walls(2, foundAfter, 0).soleVoter(), 0},
+		"and is no majority":                      {running, walls(2, second, skew, 0).soleVoter(), 0},
 		"a follower does not start a time":        {state{}, walls(3, 0, 0, 0, 0).with(2, 1, span{}), unknown},
 		"a new controller continues a peer's":     {state{}, walls(3, 0, 0, 0, 0).with(1, 3, span{-skew, -skew}), -skew},
 		"a follower takes the controller's":       {running, walls(3, 0, 0, 0, 0).with(2, 2, span{second, 2 * second}), second},

@@ -32,10 +32,10 @@ type reading struct {
 
 // round is the result of reading the clocks of all nodes.
 type round struct {
-	uptime     time.Duration
-	controller int32
-	voters     []int32
-	readings   []reading // this node's comes first
+	uptime        time.Duration
+	controller    int32
+	nodes, voters []int32
+	readings      []reading // this node's comes first
 }
 
 // state is the cluster time as an offset from the steady clock. It uses no clock and no I/O.
@@ -55,16 +55,21 @@ func (s state) next(r round) state {
 		s.known, s.offset = true, source.clamp(s.offset)
 		return s
 	}
-	majority, complete, ok := r.majority()
-	if !ok || own.node != r.controller {
+	if own.node != r.controller {
 		return s
 	}
+	majority, ok := r.majority(r.nodes)
+	waited := r.uptime >= foundAfter
+	if !ok && !s.known && waited { // the cluster also runs without its learners
+		majority, ok = r.majority(r.voters)
+	}
 	switch diff := majority.clamp(s.offset) - s.offset; {
+	case !ok:
 	case !s.known && majority.high-majority.low <= agreement, s.known && diff.Abs() > maxSlew:
 		s.known, s.offset = true, s.offset+diff
 	case s.known:
 		s.offset += span{-elapsed / slewDivisor, elapsed / slewDivisor}.clamp(diff)
-	case complete || r.uptime >= foundAfter:
+	case waited || len(r.readings) == len(r.nodes):
 		s.known, s.offset = true, majority.low // the earlier clock lets no stored value expire early
 	}
 	return s
@@ -80,22 +85,22 @@ func (r round) source(known bool) (found *span) {
 	return found
 }
 
-// majority returns the times that no majority of the voters' wall clocks contradicts. With all of three clocks, that is
+// majority returns the times that no majority of the nodes' wall clocks contradicts. With all of three clocks, that is
 // their median, and with two it is the range between them.
-func (r round) majority() (s span, complete, ok bool) {
+func (r round) majority(nodes []int32) (s span, ok bool) {
 	var lows, highs []time.Duration
 	for _, v := range r.readings {
-		if slices.Contains(r.voters, v.node) {
+		if slices.Contains(nodes, v.node) {
 			lows, highs = append(lows, v.wall.low), append(highs, v.wall.high)
 		}
 	}
-	quorum := len(r.voters)/2 + 1
+	quorum := len(nodes)/2 + 1
 	if len(lows) < quorum {
-		return s, false, false
+		return s, false
 	}
 	slices.Sort(lows)
 	slices.Sort(highs)
-	return span{lows[len(lows)-quorum], highs[quorum-1]}, len(lows) == len(r.voters), true
+	return span{lows[len(lows)-quorum], highs[quorum-1]}, true
 }
 
 // differences returns by how much each wall clock is at least ahead of their median, or behind it.
