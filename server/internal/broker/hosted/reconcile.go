@@ -348,7 +348,7 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 		}
 		// These must apply before an election lets retention or appends begin.
 		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror || old.Layout() != e.Layout() ||
-			(old.Limits.ReadOnly == nil) != (e.Limits.ReadOnly == nil) {
+			(old.Limits.ReadOnly == nil) != (e.Limits.ReadOnly == nil) || old.KeyUses != e.KeyUses {
 			h.reconfigure(e, p)
 		}
 		h.updatePartition(e, p, s)
