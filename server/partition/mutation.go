@@ -25,6 +25,8 @@ type Mutation struct {
 	NoRecentKeys bool
 	// ExpireAnyValue writes the tombstone of an expired value even if the key has a newer one.
 	ExpireAnyValue bool
+	// NoErasures lets reads by key return erased records until they are purged.
+	NoErasures bool
 }
 
 // Mutate disables the safeguards that m selects. It is for tests only.

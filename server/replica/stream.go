@@ -45,7 +45,7 @@ func (r *Replica) tryKeyStream(ctx context.Context, key []byte, from int64) (s p
 		}
 	}
 	s = partition.KeyStream{Last: last.Offset, Closed: last.Closed, HighWatermark: end}
-	if cfg.Erases {
+	if cfg.Erases && !r.opts.Mutation.NoErasures {
 		found, err = r.keyIndex().LastErasures(ctx, keyindex.LastQuery{Keys: keys, From: from, To: end})
 		s.Start = found[0].Offset + 1
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -41,40 +42,28 @@ func (n *Node) setDisk(disk *vfs.Mem) {
 
 // HasSynced reports whether a file of Disk would contain the bytes after a power loss.
 // Any goroutine may call it.
-func (n *Node) HasSynced(content []byte) (bool, error) {
-	return contains(n.Disk().CrashLosingAll(), "/", content)
+func (n *Node) HasSynced(content []byte) (found bool, err error) {
+	err = n.VisitSynced(func(_ string, data []byte) { found = found || bytes.Contains(data, content) })
+	return found, err
 }
 
-func contains(disk vfs.FS, dir string, content []byte) (bool, error) {
+// VisitSynced passes every file that Disk would have after a power loss to visit.
+func (n *Node) VisitSynced(visit func(name string, data []byte)) error {
+	return visitFiles(n.Disk().CrashLosingAll(), "/", visit)
+}
+
+func visitFiles(disk vfs.FS, dir string, visit func(name string, data []byte)) error {
 	entries, err := disk.ReadDir(dir)
-	if err != nil {
-		return false, err
-	}
-	for _, e := range entries {
-		search := fileContains
-		if e.Dir {
-			search = contains
-		}
-		if found, err := search(disk, path.Join(dir, e.Name), content); found || err != nil {
-			return found, err
+	for i := 0; i < len(entries) && err == nil; i++ {
+		if name := path.Join(dir, entries[i].Name); entries[i].Dir {
+			err = visitFiles(disk, name, visit)
+		} else {
+			var data []byte
+			data, err = vfs.ReadFile(disk, name, math.MaxInt32)
+			visit(name, data)
 		}
 	}
-	return false, nil
-}
-
-func fileContains(disk vfs.FS, name string, content []byte) (bool, error) {
-	f, err := disk.OpenRead(name)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil || size == 0 {
-		return false, err
-	}
-	data := make([]byte, size)
-	_, err = f.ReadAt(data, 0)
-	return bytes.Contains(data, content), err
+	return err
 }
 
 // StallSyncs makes the syncs of Disk wait until resume is called or the node is killed.

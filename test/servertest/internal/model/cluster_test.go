@@ -234,6 +234,11 @@ func (r *run) optionalTopics() (specs []server.TopicSpec) {
 	add("rate-limit", limitedJobs, limitedPartitions)
 	add("schedule", ticks, tickPartitions)
 	add("expect-offset", orders, initialEventPartitions)
+	if r.uses("erase") {
+		specs = append(specs, server.TopicSpec{Name: chats, Partitions: chatPartitions, Configs: map[string]string{
+			"retention.ms": "-1", "chronik.erase.max.lag.ms": pick(r.plan.random("erase lag"), "1000", "86400000"),
+		}})
+	}
 	if r.uses("keys") {
 		specs = append(specs, server.TopicSpec{Name: leases, Partitions: tablePartitions, Configs: map[string]string{
 			"cleanup.policy": "compact", "min.cleanable.dirty.ratio": r.plan.dirtyRatio, "delete.retention.ms": "31536000000",

@@ -74,6 +74,7 @@ func mutations() map[string]mutation {
 		"trusts-key-hashes":   ofKeys(partition.Mutation{KeyHashOnly: true}, "expect-offset", "wrong key condition"),
 		"ignores-recent-keys": ofKeys(partition.Mutation{NoRecentKeys: true}, "expect-offset", "wrong key condition"),
 		"expires-any-value":   ofKeys(partition.Mutation{ExpireAnyValue: true}, "keys", "wrong lease state"),
+		"ignores-erasures":    ofKeys(partition.Mutation{NoErasures: true}, "erase", "an erased record has returned"),
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
 			mirrorPlan{steps: []string{"cut-source"}}, "kafka-transaction,mirror", "standby: rejected or aborted, but applied"),

@@ -36,6 +36,7 @@ func operations() map[string]operation {
 		"resize":            {resizedPartitions, resizes},
 		"group-offsets":     {1, groupCommits},
 		"keys":              {4, keyClients},
+		"erase":             {3, chatClients},
 		"large-rows":        {3, largeRows},
 		"kafka-produce":     {1, kafkaProduces},
 		"kafka-transaction": {3, kafkaTransactions},

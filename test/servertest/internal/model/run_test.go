@@ -52,6 +52,7 @@ type run struct {
 	schedules scheduleModel
 	orders    orderModel
 	leases    leaseModel
+	chats     chatModel
 	running   runningModel
 
 	comparedReads, damagedIndexes atomic.Int32 // for the timeline
@@ -155,6 +156,7 @@ func (r *run) execute() {
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyTiering()
 	r.verifyReplicas()
+	r.verifyPurge()
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyTasks("after the faults", r.cluster.client, r.tasks)

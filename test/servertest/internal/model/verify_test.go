@@ -129,6 +129,7 @@ func (r *run) verifyReplicas() {
 		}
 		r.wait(0)
 		r.verifyLeases(where, r.cluster.client, check.required)
+		r.verifyChats(where)
 		r.verifyKeyReads(where, r.cluster.client, table, leases, orders)
 		previous = s
 	}
