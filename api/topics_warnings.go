@@ -67,6 +67,12 @@ func (s *Server) configWarnings(ctx context.Context, who *auth.Identity, t serve
 	if lowered(before.RetentionBytes, after.RetentionBytes) {
 		warnings = append(warnings, s.sizeWarning(ctx, who, t, after.RetentionBytes)...)
 	}
+	if after.ExpiresKeysSooner(&before) {
+		if older := s.measureRecords(ctx, who, t.Name, s.now().UnixMilli()-after.KeyTTL.Milliseconds()).older; older.possible() {
+			warnings = append(warnings, fmt.Sprintf("topic %s immediately erases each key that has been idle for %s, which can be up to %s",
+				t.Name, spanText(after.KeyTTL), older.of("record")))
+		}
+	}
 	if after.Compact && !before.Compact {
 		if all := s.measureRecords(ctx, who, t.Name, 0).all; all.possible() {
 			warnings = append(warnings, fmt.Sprintf("topic %s has %s, and compaction will delete all but the latest of each key; %s",

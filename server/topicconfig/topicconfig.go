@@ -347,3 +347,8 @@ func splitList(s string) []string {
 	}
 	return parts
 }
+
+// ExpiresKeysSooner reports whether v erases idle keys that were kept before.
+func (v *Values) ExpiresKeysSooner(before *Values) bool {
+	return v.KeyTTL > 0 && (before.KeyTTL == 0 || v.KeyTTL < before.KeyTTL)
+}

@@ -70,7 +70,7 @@ func TestConditionalAppends(t *testing.T) {
 		{one + "-2", "x", text, 400, "expect_key_offset"},
 		{one, "x", text, 400, "expect_key_offset"},
 		{"POST /v1/topics/orders/records?expect_key_offset=5", "x", text, 400, "requires a key"},
-		{one + "5&ttl=1s", "x", text, 409, "not_compacted"},
+		{"PUT /v1/topics/orders/keys/k?ttl=1s", "x", text, 409, "not_compacted"},
 		{one + "5&ttl=0", "x", text, 400, "ttl"},
 	} {
 		t.Log(tc.request)

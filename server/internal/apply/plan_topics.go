@@ -213,6 +213,9 @@ func recordLoss(before, after topicconfig.Values) string {
 	if lower(before.RetentionBytes, after.RetentionBytes) {
 		reasons = append(reasons, fmt.Sprintf("records beyond %d bytes in a partition are deleted", after.RetentionBytes))
 	}
+	if after.ExpiresKeysSooner(&before) {
+		reasons = append(reasons, "keys that are idle for "+manifest.DurationText(after.KeyTTL.Milliseconds())+" are erased")
+	}
 	switch {
 	case after.Compact && !before.Compact:
 		reasons = append(reasons, "compaction deletes all but the latest record of each key")

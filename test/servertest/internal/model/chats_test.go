@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chroniklog/chronik/test/servertest"
 )
 
 const (
@@ -336,7 +334,11 @@ func (r *run) verifyPurge() {
 			}
 		}
 	}
-	r.searchDisks(r.cluster.Nodes, search)
+	for i, n := range r.cluster.Nodes {
+		if err := n.VisitSynced(func(name string, data []byte) { search(fmt.Sprintf("%s of node %d", name, i+1), data) }); err != nil {
+			r.t.Fatal(err)
+		}
+	}
 	if r.bucket != nil && !points {
 		for name, object := range r.bucket.Objects() {
 			search("the object "+name, object)
@@ -353,12 +355,4 @@ func (r *run) verifyPurge() {
 		}
 	}
 	r.note("%d erased records have left the files, and %d other records remain", erased, len(places))
-}
-
-func (r *run) searchDisks(nodes []*servertest.Node, search func(place string, data []byte)) {
-	for _, n := range nodes {
-		if err := n.VisitSynced(func(name string, data []byte) { search(fmt.Sprintf("%s of node %d", name, n.ID), data) }); err != nil {
-			r.t.Fatal(err)
-		}
-	}
 }

@@ -1,0 +1,207 @@
+package servertest
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// exchange is a request, and what its response must contain.
+type exchange struct {
+	request, body, headers string
+	status                 int
+	want                   string
+}
+
+// exchangeAll sends the requests to the nodes in turn.
+func exchangeAll(t *testing.T, nodes []*Node, all []exchange) {
+	t.Helper()
+	for i, e := range all {
+		t.Log(e.request)
+		wantText(t, call(t, nodes[i%len(nodes)], e.request, e.body, strings.FieldsFunc(e.headers, func(r rune) bool { return r == '|' })...), e.status, e.want)
+	}
+}
+
+func wantHistory(t *testing.T, n *Node, topic, query, want string) {
+	t.Helper()
+	if got := keyHistory(t, n, topic, query); got != want {
+		t.Fatalf("key=%s has %q, want %q", query, got, want)
+	}
+}
+
+// movableClock returns an option for a node, and a function that advances its clock.
+func movableClock() (Option, func(time.Duration)) {
+	var ahead atomic.Int64
+	return WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }), func(d time.Duration) { ahead.Add(int64(d)) }
+}
+
+func TestClosedStreams(t *testing.T) {
+	parallel(t)
+	const one, many, read = "POST /v1/topics/chats/records?key=", "POST /v1/topics/chats/batches", "GET /v1/topics/chats/records?key="
+	c := StartCluster(t, 3, NoSync())
+	create(t, c.Nodes[0], `{"name":"chats","partitions":1}`)
+	create(t, c.Nodes[0], `{"name":"table","configs":{"cleanup.policy":"compact"}}`)
+	produce(t, c.Nodes[0], "chats?key=k", "a")
+	until := streamLines(t, c.Nodes[1], "topics/chats/records?key=k&from=earliest&follow=true&format=ndjson")
+	until(`"value":"a"`)
+	exchangeAll(t, c.Nodes, []exchange{
+		{one + "k&close=true", "b", "Idempotency-Key: b", 201, `"offset":1`},
+		{one + "k&close=true", "b", "Idempotency-Key: b", 200, `"duplicate":true`},
+		{one + "k", "x", "", 409, "stream_closed"},
+		{one + "k", "x", "", 409, "stream_closed"},
+		{one + "k&close=true", "x", "", 409, "stream_closed"},
+		{one + "k&expect_key_offset=1", "x", "", 409, "stream_closed"},
+		{"POST /v1/transactions", `{"records":[{"topic":"chats","key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
+		{many, `{"records":[{"key":"other","value":"x"},{"key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
+		{one + "other&header.chronik-closed=true", "1", "", 201, ""},
+		{one + "other", "2", "", 201, ""},
+		{many + "?key=other&close=true", "3\n4", "Content-Type: text/plain", 200, `"written":2`},
+		{read + "k&wait=1m", "", "", 200, `"closed":true`},
+		{read + "other&order=newest&limit=1", "", "", 200, `"closed":true`},
+		{"POST /v1/topics/chats/records?close=true", "x", "", 400, "key"},
+		{"POST /v1/topics/table/records?key=k&close=true", "x", "", 400, "compacted"},
+	})
+	if end := until(`"reason":"closed"`); !strings.Contains(end, `"value":"b"`) {
+		t.Errorf("the follower has ended without the last record: %s", end)
+	}
+	n := c.Nodes[2]
+	wantHistory(t, n, "chats", "other", "1234")
+	if page := call(t, n, read+"other&limit=3", "").body; bytes.Contains(page, []byte(`"closed"`)) {
+		t.Errorf("a page before the last is closed: %s", page)
+	}
+	events := string(call(t, n, read+"k&from=earliest", "", "Accept: text/event-stream").want(t, http.StatusOK).body)
+	id, _, _ := strings.Cut(events[strings.LastIndex(events, "id: ")+len("id: "):], "\n")
+	call(t, n, read+"k&from=earliest", "", "Accept: text/event-stream", "Last-Event-ID: "+id).want(t, http.StatusNoContent)
+
+	if err := kafkaClient(t, c.Nodes).ProduceSync(t.Context(), &kgo.Record{Topic: "chats", Key: []byte("k"), Value: []byte("c")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "chats?key=k", "d")
+	wantHistory(t, n, "chats", "k", "abcd")
+}
+
+func TestStreamsExpire(t *testing.T) {
+	parallel(t)
+	clock, advance := movableClock()
+	n := Start(t, clock, NoSync())
+	create(t, n, `{"name":"chats","partitions":1,"configs":{"chronik.erase.max.lag.ms":"1000"}}`)
+	create(t, n, `{"name":"copy","partitions":1}`)
+	produce(t, n, "copy?key=first&close=true", "x")
+	for _, query := range []string{"read&ttl=1h", "written&close=true&ttl=1h", "untouched&ttl=1h", "renewed&ttl=1h", "renewed&ttl=3h", "kept&ttl=1h", "kept"} {
+		produce(t, n, "chats?key="+query, "v")
+	}
+	// Neither a copied batch nor copied headers end a stream.
+	raw := call(t, n, "GET /v1/topics/chats/partitions/0/records?offset=0&format=kafka", "").want(t, http.StatusOK)
+	call(t, n, "POST /v1/topics/copy/batches?partition=0", string(raw.body), "Content-Type: "+raw.Header.Get("Content-Type")).want(t, http.StatusOK)
+	produce(t, n, "copy?key=header&header.chronik-expires-at=1", "v")
+	n.Restart()
+	advance(2 * time.Hour)
+
+	wantHistory(t, n, "chats", "read", "")
+	call(t, n, "POST /v1/topics/chats/records?key=written&expect_key_offset=-1", "new").want(t, http.StatusCreated)
+	wait.Until(t, "the purge of a key that nobody has used", func() bool {
+		return !bytes.Contains(call(t, n, "GET /v1/topics/chats/records", "").body, []byte("untouched"))
+	})
+	for key, want := range map[string]string{"written": "new", "renewed": "vv", "kept": "vv"} {
+		wantHistory(t, n, "chats", key, want)
+	}
+	produce(t, n, "copy?key=written", "w")
+	for key, want := range map[string]string{"read": "v", "written": "vw", "header": "v"} {
+		wantHistory(t, n, "copy", key, want)
+	}
+
+	wantText(t, call(t, n, "PATCH /v1/topics/chats/configs", `{"chronik.key.ttl.ms":"3600000"}`, jsonType), 200, "immediately erases each key")
+	for key, want := range map[string]string{"written": "new", "renewed": "vv", "kept": ""} {
+		wantHistory(t, n, "chats", key, want)
+	}
+}
+
+func TestErasedKeysStartAgain(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, NoSync())
+	n := c.Nodes[0]
+	create(t, n, `{"name":"t","partitions":2}`)
+	skipFirstPurge(t, n, "t")
+	for _, query := range []string{"k&partition=0", "k&partition=1", "other", "k&close=true"} {
+		produce(t, n, "t?key="+query, "old")
+	}
+	progress := requestErasure(t, n, "t/records?key=k")
+	for _, n := range c.Nodes {
+		for _, query := range []string{"", "&order=newest", "&order=time", "&tail=5", "&where=true", "&isolation=read_uncommitted"} {
+			wantHistory(t, n, "t", "k"+query, "")
+		}
+	}
+	call(t, n, "POST /v1/topics/t/records?key=k&expect_key_offset=-1", "new").want(t, http.StatusCreated)
+	c.Stop(c.Nodes[2])
+	last := requestErasure(t, n, "t/records?key=absent&purge=true")
+	awaitProgress(t, n, progress, "offline")
+	if err := c.Nodes[2].Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	awaitProgress(t, n, last, erasureDone)
+	wantHistory(t, c.Nodes[2], "t", "k", "new")
+	wantHistory(t, c.Nodes[2], "t", "other", "old")
+	call(t, n, "GET /v1/topics/t/erasures/unknown", "").want(t, http.StatusNotFound)
+}
+
+func TestOnlyUsersWithDeleteErase(t *testing.T) {
+	parallel(t)
+	n := Start(t, WithSecret(t), WithEnforced(), NoSync())
+	admin, writer := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("writer")
+	acl := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "t", Kind: auth.Literal}, Principal: "User:writer", Host: "*", Operation: auth.Write, Allow: true}
+	if err := n.Node().Security().AddACL(t.Context(), &auth.Identity{Principal: auth.RootPrincipal}, acl); err != nil {
+		t.Fatal(err)
+	}
+	marker := record.Erasure{Keys: []record.KeyDigest{record.DigestOf([]byte("k"))}, Time: time.Now().UnixMilli()}
+	exchangeAll(t, []*Node{n}, []exchange{
+		{"PUT /v1/topics/t", `{"partitions":1}`, admin + "|" + jsonType, 201, ""},
+		{"POST /v1/topics/t/records?key=k", "kept", writer, 201, ""},
+		{"DELETE /v1/topics/t/records?key=k", "", writer, 403, "Delete"},
+		{"POST /v1/topics/t/records?key=k&ttl=1ms", "x", writer, 403, "chronik.key.ttl.writers"},
+		{"POST /v1/topics/t/batches?key=k&ttl=1ms", "x", writer + "|Content-Type: text/plain", 403, "chronik.key.ttl.writers"},
+		{"POST /v1/topics/t/batches?partition=0", string(marker.Batch()), writer + "|Content-Type: application/vnd.kafka.record-batch", 400, ""},
+		{"POST /v1/topics/t/records?key=k&close=true", "last", writer, 201, ""},
+		{"GET /v1/topics/t/records?key=k", "", admin, 200, "kept"},
+		{"PATCH /v1/topics/t/configs", `{"chronik.key.ttl.writers":"true"}`, admin + "|" + jsonType, 200, ""},
+		{"POST /v1/topics/t/records?key=other&ttl=1h", "x", writer, 201, ""},
+	})
+}
+
+func TestReadsOfAKeySayWhatIsMissing(t *testing.T) {
+	parallel(t)
+	const records = " /v1/topics/accounts/records?key="
+	n := Start(t, NoSync())
+	wantText(t, call(t, n, "POST"+records+"k&expect_key_offset=-1", "a"), 201, "retention.ms=-1")
+	for _, value := range []string{"b", "c"} {
+		produce(t, n, "accounts?key=k", value)
+	}
+	for i := range 5 {
+		produce(t, n, fmt.Sprint("accounts?key=other-", i), "x")
+	}
+	wantHistory(t, n, "accounts", "k&tail=2", "bc")
+	wantHistory(t, n, "accounts", "k&tail=20", "abc")
+	truncated := func() bool {
+		return bytes.Contains(call(t, n, "GET"+records+"k", "").body, []byte(`"may_be_truncated":true`))
+	}
+	if truncated() {
+		t.Error("a whole history is reported as cut")
+	}
+	call(t, n, "DELETE /v1/topics/accounts/partitions/0/records?before=1", "").want(t, http.StatusOK)
+	if !truncated() {
+		t.Error("a cut history reads as complete")
+	}
+	requestErasure(t, n, "accounts/records?key=k")
+	if truncated() {
+		t.Error("a history that has started again is reported as cut")
+	}
+}
