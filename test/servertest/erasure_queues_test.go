@@ -202,7 +202,7 @@ func TestDeadLettersEraseOtherRecordsOnlyWithPermission(t *testing.T) {
 	n := Start(t, WithSecret(t), WithEnforced(), NoSync())
 	admin, alice := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("alice")
 	grant := func(op auth.Operation, kind auth.ResourceType, name string) {
-		acl := auth.ACL{Pattern: auth.Pattern{Type: kind, Name: name, Kind: auth.Literal}, Principal: "User:alice", Host: "*", Operation: op, Allow: true}
+		acl := auth.ACL{Pattern: auth.Pattern{Type: kind, Name: name, Kind: auth.Literal}, Principal: "User:alice", Host: "*", Operation: op}
 		if err := n.Node().Security().AddACL(t.Context(), &auth.Identity{Principal: auth.RootPrincipal}, acl); err != nil {
 			t.Fatal(err)
 		}
