@@ -24,7 +24,7 @@ func FuzzParseErasure(f *testing.F) {
 
 func TestErasureMarkerIsStable(t *testing.T) {
 	e := Erasure{Keys: []KeyDigest{DigestOf([]byte("customer-17"))}, Time: 5, Purge: true}
-	if got, want := fmt.Sprintf("%x", e.Keys[0]), "DIGEST"; got != want {
+	if got, want := fmt.Sprintf("%x", e.Keys[0]), "af7b0d3fdb2f1aab1da8bb83ccf19147"; got != want {
 		t.Errorf("the stored digest is %s, want %s", got, want)
 	}
 	if got, ok, err := ParseErasure(e.Batch()); !ok || !reflect.DeepEqual(got, e) || bytes.Contains(e.Batch(), []byte("customer")) {

@@ -101,7 +101,7 @@ func TestStreamsExpire(t *testing.T) {
 		produce(t, n, "chats?key="+query, "v")
 	}
 	// Neither a copied batch nor copied headers end a stream.
-	raw := call(t, n, "GET /v1/topics/chats/partitions/0/records?offset=0&format=kafka", "").want(t, http.StatusOK)
+	raw := call(t, n, "GET /v1/topics/chats/partitions/0/records?offset=0", "", "Accept: application/vnd.kafka.recordbatch.v2").want(t, http.StatusOK)
 	call(t, n, "POST /v1/topics/copy/batches?partition=0", string(raw.body), "Content-Type: "+raw.Header.Get("Content-Type")).want(t, http.StatusOK)
 	produce(t, n, "copy?key=header&header.chronik-expires-at=1", "v")
 	n.Restart()
@@ -158,7 +158,7 @@ func TestOnlyUsersWithDeleteErase(t *testing.T) {
 	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced(), NoSync())
 	admin, writer := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("writer")
-	acl := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "t", Kind: auth.Literal}, Principal: "User:writer", Host: "*", Operation: auth.Write, Allow: true}
+	acl := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "t", Kind: auth.Literal}, Principal: "User:writer", Host: "*", Operation: auth.Write}
 	if err := n.Node().Security().AddACL(t.Context(), &auth.Identity{Principal: auth.RootPrincipal}, acl); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestOnlyUsersWithDeleteErase(t *testing.T) {
 		{"DELETE /v1/topics/t/records?key=k", "", writer, 403, "Delete"},
 		{"POST /v1/topics/t/records?key=k&ttl=1ms", "x", writer, 403, "chronik.key.ttl.writers"},
 		{"POST /v1/topics/t/batches?key=k&ttl=1ms", "x", writer + "|Content-Type: text/plain", 403, "chronik.key.ttl.writers"},
-		{"POST /v1/topics/t/batches?partition=0", string(marker.Batch()), writer + "|Content-Type: application/vnd.kafka.record-batch", 400, ""},
+		{"POST /v1/topics/t/batches?partition=0", string(marker.Batch()), writer + "|Content-Type: application/vnd.kafka.recordbatch.v2", 400, ""},
 		{"POST /v1/topics/t/records?key=k&close=true", "last", writer, 201, ""},
 		{"GET /v1/topics/t/records?key=k", "", admin, 200, "kept"},
 		{"PATCH /v1/topics/t/configs", `{"chronik.key.ttl.writers":"true"}`, admin + "|" + jsonType, 200, ""},

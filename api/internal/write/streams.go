@@ -33,10 +33,10 @@ func (w *Writer) AllowEnd(ctx context.Context, r *Request) error {
 	case r.Limits.Deletes && r.Limits.Retention >= 0 && int64(r.TTL) > retention:
 		return problem.InvalidParameter(recordjson.TTLName,
 			"retention.ms of topic %s is %d, so the value may be deleted earlier; use a shorter ttl, or raise retention.ms", r.Topic.Name, retention)
-	case w.Broker.keys == nil:
+	case w.Broker.keys == nil || w.Broker.ends == nil && r.EndsStreams():
 		return server.ErrKeysNotUpgraded
 	case r.EndsStreams():
-		return w.Broker.keys.AllowStreams(ctx, r.Topic.ID)
+		return w.Broker.ends.AllowStreams(ctx, r.Topic.ID)
 	}
 	return w.Broker.keys.AllowExpiry(ctx, r.Topic.ID)
 }

@@ -51,6 +51,7 @@ type ExtendedBroker struct {
 	owners    ownerAware    // if nil, partitions are chosen without the user, and stored records are not compared
 	uploads   uploadPlanner // if nil, uploads are not deduplicated by manifests
 	keys      keyStreams    // if nil, conditions on a key's last record and expiry times are rejected
+	ends      streamEnder   // if nil, no stream is closed or expires
 	producers producerPool  // if nil, an endless upload ends after an unknown outcome
 }
 
@@ -67,6 +68,9 @@ type ownerAware interface {
 type keyStreams interface {
 	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 	AllowExpiry(ctx context.Context, id server.TopicID) error
+}
+
+type streamEnder interface {
 	AllowStreams(ctx context.Context, id server.TopicID) error
 }
 
@@ -75,7 +79,7 @@ type uploadPlanner interface {
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
@@ -83,6 +87,7 @@ func Extend(b Broker) ExtendedBroker {
 	e.owners, _ = b.(ownerAware)
 	e.uploads, _ = b.(uploadPlanner)
 	e.keys, _ = b.(keyStreams)
+	e.ends, _ = b.(streamEnder)
 	e.producers, _ = b.(producerPool)
 	return e
 }
