@@ -119,6 +119,7 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 		return done, err
 	}
 	var mu sync.Mutex
+	unknown := false // an attempt may have written a marker
 	var calls errgroup.Group
 	calls.SetLimit(maxErasureCalls)
 	for _, part := range e.Partitions {
@@ -132,13 +133,14 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 				if err == nil && offset != partition.NoOffset {
 					done.Markers[part.Number] = offset
 				}
+				unknown = unknown || errors.Is(err, ErrOutcomeUnknown)
 				return err
 			})
 		})
 	}
 	err = calls.Wait()
-	if err != nil && len(done.Markers) > 0 {
-		err = fmt.Errorf("%w: the key may remain in another partition, so repeat the request: %v", ErrOutcomeUnknown, err)
+	if err != nil && (unknown || len(done.Markers) > 0) {
+		err = fmt.Errorf("%w: the key may remain, so repeat the request: %v", ErrOutcomeUnknown, err)
 	}
 	return done, err
 }

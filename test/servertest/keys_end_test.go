@@ -61,9 +61,9 @@ func TestClosedStreams(t *testing.T) {
 		{one + "k", "x", "", 409, "stream_closed"},
 		{one + "k&close=true", "x", "", 409, "stream_closed"},
 		{one + "k&expect_key_offset=1", "x", "", 409, "stream_closed"},
-		{"POST /v1/transactions", `{"records":[{"topic":"chats","key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
+		{"POST /v1/transactions", `{"produce":[{"topic":"chats","key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
 		{many, `{"records":[{"key":"other","value":"x"},{"key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
-		{one + "other&header.chronik-closed=true", "1", "", 201, ""},
+		{one + "other&header=chronik-closed:true", "1", "", 201, ""},
 		{one + "other", "2", "", 201, ""},
 		{many + "?key=other&close=true", "3\n4", "Content-Type: text/plain", 200, `"written":2`},
 		{read + "k&wait=1m", "", "", 200, `"closed":true`},
@@ -103,7 +103,7 @@ func TestStreamsExpire(t *testing.T) {
 	// Neither a copied batch nor copied headers end a stream.
 	raw := call(t, n, "GET /v1/topics/chats/partitions/0/records?offset=0", "", "Accept: application/vnd.kafka.recordbatch.v2").want(t, http.StatusOK)
 	call(t, n, "POST /v1/topics/copy/batches?partition=0", string(raw.body), "Content-Type: "+raw.Header.Get("Content-Type")).want(t, http.StatusOK)
-	produce(t, n, "copy?key=header&header.chronik-expires-at=1", "v")
+	produce(t, n, "copy?key=header&header=chronik-expires-at:1", "v")
 	n.Restart()
 	advance(2 * time.Hour)
 
@@ -120,7 +120,7 @@ func TestStreamsExpire(t *testing.T) {
 		wantHistory(t, n, "copy", key, want)
 	}
 
-	wantText(t, call(t, n, "PATCH /v1/topics/chats/configs", `{"chronik.key.ttl.ms":"3600000"}`, jsonType), 200, "immediately erases each key")
+	wantText(t, call(t, n, "PATCH /v1/topics/chats", `{"configs":{"chronik.key.ttl.ms":"3600000"}}`, jsonType), 200, "immediately erases each key")
 	for key, want := range map[string]string{"written": "new", "renewed": "vv", "kept": ""} {
 		wantHistory(t, n, "chats", key, want)
 	}
@@ -172,7 +172,7 @@ func TestOnlyUsersWithDeleteErase(t *testing.T) {
 		{"POST /v1/topics/t/batches?partition=0", string(marker.Batch()), writer + "|Content-Type: application/vnd.kafka.recordbatch.v2", 400, ""},
 		{"POST /v1/topics/t/records?key=k&close=true", "last", writer, 201, ""},
 		{"GET /v1/topics/t/records?key=k", "", admin, 200, "kept"},
-		{"PATCH /v1/topics/t/configs", `{"chronik.key.ttl.writers":"true"}`, admin + "|" + jsonType, 200, ""},
+		{"PATCH /v1/topics/t", `{"configs":{"chronik.key.ttl.writers":"true"}}`, admin + "|" + jsonType, 200, ""},
 		{"POST /v1/topics/t/records?key=other&ttl=1h", "x", writer, 201, ""},
 	})
 }
@@ -196,7 +196,7 @@ func TestReadsOfAKeySayWhatIsMissing(t *testing.T) {
 	if truncated() {
 		t.Error("a whole history is reported as cut")
 	}
-	call(t, n, "DELETE /v1/topics/accounts/partitions/0/records?before=1", "").want(t, http.StatusOK)
+	call(t, n, "DELETE /v1/topics/accounts/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
 	if !truncated() {
 		t.Error("a cut history reads as complete")
 	}
