@@ -119,7 +119,6 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 		return done, err
 	}
 	var mu sync.Mutex
-	unknown := false // an attempt may have written a marker
 	var calls errgroup.Group
 	calls.SetLimit(maxErasureCalls)
 	for _, part := range e.Partitions {
@@ -133,13 +132,12 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 				if err == nil && offset != partition.NoOffset {
 					done.Markers[part.Number] = offset
 				}
-				unknown = unknown || errors.Is(err, ErrOutcomeUnknown)
 				return err
 			})
 		})
 	}
 	err = calls.Wait()
-	if err != nil && (unknown || len(done.Markers) > 0) {
+	if err != nil { // another partition or an earlier attempt may have a marker
 		err = fmt.Errorf("%w: the key may remain, so repeat the request: %v", ErrOutcomeUnknown, err)
 	}
 	return done, err

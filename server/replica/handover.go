@@ -219,6 +219,7 @@ func (r *Replica) truncateFollower(ctx context.Context, to int64) error {
 // after it. If batches is empty, the result fills the gap up to offset end, and its epoch is the argument last.
 // next is the offset after the result.
 func fillHoles(batches []byte, from, end int64, last int32) (_ []byte, next int64, _ error) {
+	batches = clipHole(batches, from)
 	next, whole := from, true
 	for rest := batches; len(rest) > 0; {
 		h, err := record.ParseHeader(rest)
@@ -253,4 +254,18 @@ func fillHoles(batches []byte, from, end int64, last int32) (_ []byte, next int6
 		out, next = record.AppendHole(out, next, end, last), end
 	}
 	return out, next, nil
+}
+
+// clipHole makes a first batch without records begin at offset from. Replicas merge their holes differently, so a
+// follower's log can end inside a hole of its leader.
+func clipHole(batches []byte, from int64) []byte {
+	h, err := record.ParseHeader(batches)
+	if err != nil || h.Count > 0 || h.BaseOffset >= from || h.Size() > len(batches) {
+		return batches
+	}
+	appendHole := record.AppendHole
+	if h.SourceGaps() {
+		appendHole = record.AppendLost
+	}
+	return append(appendHole(nil, from, h.NextOffset(), h.LeaderEpoch), batches[h.Size():]...)
 }

@@ -446,6 +446,7 @@ func TestFillHoles(t *testing.T) {
 		{"before", one(5, 2), 2, "[2 4]x0 [5 6]x2"},
 		{"from within a batch", one(5, 2), 6, "[5 6]x2"},
 		{"between", append(one(5, 2), one(9, 1)...), 5, "[5 6]x2 [7 8]x0 [9 9]x1"},
+		{"from within a hole", append(record.AppendLost(nil, 2, 5, 3), one(5, 2)...), 4, "[4 4]x0 [5 6]x2"},
 		{"up to the end", nil, 4, "[4 19]x0"},
 		{"nothing to fill", nil, 20, ""},
 	} {

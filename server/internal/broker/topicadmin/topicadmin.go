@@ -257,7 +257,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 	if err := propose(ctx, op, cmd); err != nil {
 		return domain.Topic{}, err
 	}
-	if values.Compact && !e.Limits.EverCompacted() && !a.mirror {
+	if values.Compact && !e.Limits.Compacted && !e.Limits.WasCompacted && !a.mirror {
 		a.topicMeta.TrackKeyUses(ctx, cmd.ID)
 	}
 	if e.Values.Tiering.Enabled && !values.Tiering.Enabled {
