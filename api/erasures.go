@@ -66,15 +66,15 @@ func (q *eraseQuery) Set(name, v string) (err error) {
 // eraseKey erases all records of a key.
 func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	var q eraseQuery
-	t, err := s.erasureTopic(r)
-	if err == nil {
-		err = request.ParseQuery(r.URL.RawQuery, &q)
-	}
-	if err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, &q); err != nil {
 		return err
 	}
 	if q.key == nil {
-		return problem.InvalidParameter("key", "is required; to delete the records of all keys, use DELETE %s/partitions/N/records?before=…", topicPath(t.Name))
+		return problem.InvalidParameter("key", "is required; to delete the records of all keys, use DELETE /v1/topics/{topic}/partitions/{partition}/records")
+	}
+	t, err := s.erasureTopic(r)
+	if err != nil {
+		return err
 	}
 	limits := s.broker.TopicLimits(t)
 	to := write.Request{Topic: t, Limits: limits, Encoding: q.encoding, Schemas: s.newSchemas(r.Context(), w)}

@@ -85,10 +85,12 @@ func TestOrderOfAKey(t *testing.T) {
 			query := fmt.Sprintf("partition=%d&timestamp=%d&key=%s", r.partition, 1797465600000+r.time, r.key)
 			call(t, n, "POST "+path+query, []byte(r.value)).want(http.StatusCreated)
 		}
-		for start, want := range map[string]string{
-			"from=earliest": "b1 b2 a1 b3 a2 b4",
-			"tail=4":        "b1 a1 b2 b3 a2 b4", // the first record is not part of this read
-		} {
+		starts := map[string]string{"from=earliest": "b1 b2 a1 b3 a2 b4", "tail=6": "a1 b1 b2 b3 a2 b4"} // records before the tail do not count
+		if partitions > 256 {                                                                            // the key belongs to neither partition, so the tail counts offsets
+			delete(starts, "tail=6")
+			starts["tail=4"] = "b1 a1 b2 b3 a2 b4"
+		}
+		for start, want := range starts {
 			for limit := 1; limit <= 6; limit++ {
 				query := fmt.Sprintf("%sorder=time&key=k&%s&limit=%d", path, start, limit)
 				records, _ := all(t, n, query, func(pg searched) {
@@ -117,7 +119,7 @@ func TestOrderOfAFrequentKey(t *testing.T) {
 		}
 		call(t, n, "POST /v1/topics/t/batches", []byte(lines.String()), header{"Content-Type", "application/x-ndjson"}).want(http.StatusOK)
 	}
-	for _, start := range []string{"from=earliest&limit=1000", "from=earliest&limit=7", "tail=700&limit=1000", "tail=700&limit=7"} {
+	for _, start := range []string{"from=earliest&limit=1000", "from=earliest&limit=7", "tail=1000&limit=1000", "tail=1000&limit=7"} {
 		var scanned [2]int64
 		var got [2][]string
 		for i, filter := range []string{"key=3", "where=key==%223%22"} {

@@ -194,8 +194,8 @@ func (m *logModel) randomQuery() modelQuery {
 	if oneIn(3) {
 		q.until = max(q.from, someTime())
 	}
-	if oneIn(4) {
-		q.key = fmt.Sprint("k", m.rng.IntN(25))
+	if oneIn(4) && (q.tail < 0 || q.partition >= 0 || m.partitions == 1) { // TestOrderOfAKey has the tails of several partitions
+		q.key, q.tail = fmt.Sprint("k", m.rng.IntN(25)), min(q.tail, m.rng.Int64N(9))
 	}
 	q.where, q.uncommitted, q.order = oneIn(4), oneIn(3), []string{"", "time", "newest"}[m.rng.IntN(3)]
 	return q
@@ -232,13 +232,21 @@ func (m *logModel) selectRecords(q *modelQuery) (want []*modelRecord) {
 		if q.uncommitted {
 			end = o.HighWatermark
 		}
-		started, rank := false, int64(math.MinInt64)
-		for _, r := range m.records {
-			if r.partition != p || q.partition >= 0 && p != q.partition ||
-				r.offset < o.LogStart || r.offset >= end || r.aborted && !q.uncommitted {
-				continue
+		visible := slices.DeleteFunc(slices.Clone(m.records), func(r *modelRecord) bool {
+			return r.partition != p || q.partition >= 0 && p != q.partition ||
+				r.offset < o.LogStart || r.offset >= end || r.aborted && !q.uncommitted
+		})
+		started, rank, tailStart := false, int64(math.MinInt64), end-q.tail
+		if left := q.tail; q.key != "" {
+			tailStart = end
+			for _, r := range slices.Backward(visible) {
+				if r.key == q.key && left > 0 {
+					tailStart, left = r.offset, left-1
+				}
 			}
-			started = started || r.timestamp >= q.from && r.offset >= q.offset && (q.tail < 0 || r.offset >= end-q.tail)
+		}
+		for _, r := range visible {
+			started = started || r.timestamp >= q.from && r.offset >= q.offset && (q.tail < 0 || r.offset >= tailStart)
 			if started || m.wide(q) && q.order == "newest" { // a mark without offsets ranks by all records of the partition
 				rank = max(rank, r.timestamp)
 			}

@@ -171,6 +171,12 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 			if before, after, ok := strings.Cut(target, "{guid}"); ok {
 				target = before + get[struct{ GUID string }](t, n, "/registry/schemas/ids/1").GUID + after
 			}
+			if before, ok := strings.CutSuffix(target, "/erasures/{erasure}"); ok {
+				target = call(t, n, "DELETE "+before+"/records?key=k", nil).Header.Get("Location")
+			}
+			if method == "DELETE" && path == "/v1/topics/{topic}/records" {
+				target += "?key=k"
+			}
 			try(t, n, method+" "+target, mediaType, body)
 		}
 	}

@@ -194,7 +194,7 @@ func TestMethodNotAllowedNamesTheMethods(t *testing.T) {
 		"/v1/topics":                   "GET, HEAD, POST",
 		"/v1/topics/a%2Fb":             "GET, HEAD, PUT, PATCH, DELETE",
 		"/v1/topics/t/partitions/0":    "GET, HEAD",
-		"/v1/topics/t/records":         "GET, HEAD, POST",
+		"/v1/topics/t/records":         "GET, HEAD, POST, DELETE",
 		"/v1/topics/t/keys/k":          "GET, HEAD, PUT, DELETE",
 		"/metrics":                     "GET, HEAD",
 		"/v1/topics/t/partitions/0/no": "",

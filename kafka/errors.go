@@ -198,6 +198,7 @@ var sentinels = [...]mapping{
 	{plog.ErrStaleIncarnation, codeNotLeader},
 	{plog.ErrDeleted, codeUnknownTopic},
 	{plog.ErrDiskFull, codeStorageError},
+	{plog.ErrUnstable, codeRequestTimedOut},
 	{plog.ErrBacklog, codeRequestTimedOut},
 	{plog.ErrClosed, codeNotLeader},
 	{plog.ErrFormat, codeStorageError},

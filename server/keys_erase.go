@@ -221,6 +221,8 @@ func (b *Broker) purgeState(ctx context.Context, e *hosted.TopicEntry, p int32, 
 	switch {
 	case err != nil:
 		return "the node is offline, and removes any such records when it returns; if it never will, destroy its disk and remove it from the cluster"
+	case erasedTo == hosted.Quarantined:
+		return "the node has damaged files of this partition in logs/quarantine; delete them once you no longer need them"
 	case erasedTo <= marker:
 		return "the replica has yet to rewrite its files"
 	}

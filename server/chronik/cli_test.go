@@ -165,7 +165,7 @@ func TestBashCompletes(t *testing.T) {
 	script := chronik(t, "", "completion", "bash").out
 	for line, want := range map[string]string{
 		"chronik top":                         "topic",
-		"chronik topic ":                      "create list describe alter delete restore sign --help",
+		"chronik topic ":                      "create list describe alter delete erase erasure restore sign --help",
 		"chronik queue de":                    "describe delete deliver-now dead-letters",
 		"chronik queue dead-letters q --wh":   "--where",
 		"chronik schedule alter s --missed ":  "latest all none",

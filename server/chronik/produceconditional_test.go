@@ -26,7 +26,6 @@ func TestProduceWithConditionAndTTL(t *testing.T) {
 		{"x", expect + " -2", result{exitUsage, "", "or -1"}},
 		{"x", expect + " 3 --acks none", result{exitUsage, "", "--acks none"}},
 		{"x", "t --expect-key-offset 3", result{exitUsage, "", "requires --key"}},
-		{"x", "t -k k --ttl 1h", result{exitFailed, "", "not_compacted"}},
 		{"x", "locks -k k --ttl 0s", result{exitUsage, "", "--ttl"}},
 		{"x", "locks -k k --ttl 1h --expect-key-offset -1", result{exitOK, "0\n", ""}},
 		{"x", "locks -k k --ttl 1d -f -", result{}},

@@ -29,6 +29,8 @@ func FuzzReadList(f *testing.F) {
 		checkField(t, b, readList.question)
 		checkField(t, b, readList.answer)
 		checkField(t, b, FindKeyBatch.answer)
+		checkField(t, b, KeyStream.answer)
+		checkField(t, b, Erase.request)
 	})
 }
 

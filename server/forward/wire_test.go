@@ -146,6 +146,13 @@ func checkWire(t *testing.T, g Groups) {
 		func() { _, _ = FindKeyBatch.There(ctx, c, someID, []byte("k")) },
 		func() { _, _ = c.DiskUse(ctx) },
 		func() { _, _ = c.LogProgress(ctx, []plog.ID{someID, {Partition: 1}}) },
+		func() { _, _ = KeyStream.There(ctx, c, someID, Keys{From: 3, Keys: [][]byte{[]byte("k")}}) },
+		func() { _, _ = Erase.There(ctx, c, someID, Erasure{Keys: []record.KeyDigest{{1, 2}}, Purge: true}) },
+		func() { _, _ = ErasedTo.There(ctx, c, someID, struct{}{}) },
+		func() {
+			a := partition.RecordAppend{Key: []byte("k"), Cond: partition.NoConditions, Stream: true}
+			_, _ = c.Record(ctx, someID, &a, func(_ *partition.Appended, err error) error { return err }).Wait(ctx)
+		},
 	}
 	for _, call := range calls {
 		call()
@@ -229,3 +236,13 @@ func (l *leader) Moving(ctx context.Context, leaving int32) int64 {
 	_ = l.note(ctx, leaving)
 	return 15
 }
+
+func (*leader) KeyStream(_ context.Context, _ plog.ID, key []byte, from int64) (partition.KeyStream, error) {
+	return partition.KeyStream{Start: from, Last: int64(len(key)), Closed: true, HighWatermark: 9}, nil
+}
+
+func (*leader) Erase(_ context.Context, _ plog.ID, e Erasure) (int64, error) {
+	return int64(len(e.Keys)), nil
+}
+
+func (*leader) ErasedTo(plog.ID) (int64, error) { return 7, nil }

@@ -41,7 +41,8 @@ func TestParseDefaults(t *testing.T) {
 		SegmentAge: 7 * 24 * time.Hour, MaxMessageBytes: 1<<20 + 12, TimestampBefore: maxDuration,
 		TimestampAfter: time.Hour, Compression: "producer", GzipLevel: -1, LZ4Level: 9, ZstdLevel: 3, MinInsyncReplicas: 2,
 		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration, Partitioner: "murmur2", KeyIndex: "auto",
-		Tiering: Tiering{LocalRetention: -2 * time.Millisecond, LocalRetentionBytes: -2},
+		EraseLag: 24 * time.Hour,
+		Tiering:  Tiering{LocalRetention: -2 * time.Millisecond, LocalRetentionBytes: -2},
 	}
 	if v != want {
 		t.Errorf("got %+v\nwant %+v", v, want)
@@ -133,6 +134,8 @@ func TestRangesAreKafkas(t *testing.T) {
 		{name: "max.compaction.lag.ms", least: 1, most: long},
 		{name: "max.message.bytes", least: 0, most: whole, own: [2]int64{1, whole}, why: "0 would reject every record"},
 		{name: "max.decompressed.message.bytes", least: 1, most: whole - 8},
+		{name: eraseLag, least: 1000, most: long},
+		{name: keyTTL, least: -1, most: long},
 		{name: "remote.copy.lag.bytes", least: -1, most: long},
 		{name: "remote.copy.lag.ms", least: -1, most: long},
 		{name: "message.timestamp.after.max.ms", least: 0, most: long},
@@ -160,7 +163,7 @@ func TestRangesAreKafkas(t *testing.T) {
 		}
 		for _, v := range values {
 			err := Check(map[string]string{tt.name: strconv.FormatInt(v, 10)}, 3)
-			good := least <= v && v <= most && (v != 0 || tt.name != "compression.gzip.level")
+			good := least <= v && v <= most && (v != 0 || tt.name != "compression.gzip.level" && tt.name != keyTTL)
 			if good != (err == nil) {
 				t.Errorf("%s=%d: %v", tt.name, v, err)
 			}
@@ -172,8 +175,8 @@ func TestRangesAreKafkas(t *testing.T) {
 			covered++
 		}
 	}
-	if covered != 25 {
-		t.Errorf("the table has %d numbers, 25 are covered", covered)
+	if covered != 27 {
+		t.Errorf("the table has %d numbers, 27 are covered", covered)
 	}
 }
 
@@ -223,8 +226,8 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable`)
-	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex)                 // Chronik's own
-	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
+	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex, eraseLag, keyTTL, keyTTLWriters) // Chronik's own
+	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy)                  // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms
 		errors.deadletterqueue.group.enable max.decompressed.message.bytes remote.copy.lag.bytes remote.copy.lag.ms`)

@@ -17,6 +17,7 @@ var ErrUnstable = errors.New("a segment with erased records also has an open tra
 type Suspects func(visit func(from, to int64)) error
 
 // Erase rewrites the segments that have erased records without them. Empty batches take the place of whole ones.
+// It also removes the trimmed records from the first segment, because their markers and index entries may be gone.
 // The replaced files and the journal keep the records until Store.Wipe.
 func (l *Log) Erase(ctx context.Context, erased *record.Erasures, suspects Suspects) error {
 	l.rewriteMu.Lock()
@@ -24,6 +25,7 @@ func (l *Log) Erase(ctx context.Context, erased *record.Erasures, suspects Suspe
 	l.compacting.Store(true)
 	defer l.compacting.Store(false)
 	views, gen, err := l.suspectSegments(ctx, suspects)
+	erased.Trimmed = l.StartOffset()
 	c := &compaction{l: l, gen: gen}
 	l.mu.Lock()
 	c.cfg = l.cfg
@@ -57,7 +59,7 @@ func (l *Log) suspectSegments(ctx context.Context, suspects Suspects) (views []s
 		}
 	})
 	for i := range all {
-		if suspect[i] {
+		if suspect[i] || all[i].Base < l.StartOffset() {
 			views = append(views, all[i])
 		}
 	}

@@ -9,6 +9,20 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
+func TestEraseRemovesTrimmedRecords(t *testing.T) {
+	ctx, k := context.Background(), newKit(t, Config{})
+	k.add(rec(1, "ada", secret))
+	k.add(rec(1, "ada", secret), rec(1, "bob", "stays"))
+	k.checkpoint()
+	noError(t, k.l.Trim(ctx, 2))
+	noError(t, k.l.Erase(ctx, new(record.Erasures), func(func(from, to int64)) error { return nil }))
+	noError(t, k.s.Wipe(ctx))
+	k.crash(1, Config{})
+	if last, _ := table(t, k.l); last["bob"] != "stays" || k.l.StartOffset() != 2 || len(filesWith(t, k.fs, "data", secret)) > 0 {
+		t.Errorf("the log starts at %d with %v, and the record is in %v", k.l.StartOffset(), last, filesWith(t, k.fs, "data", secret))
+	}
+}
+
 func TestEraseRewritesOnlySegmentsWithTheKey(t *testing.T) {
 	ctx, cfg := context.Background(), Config{SegmentBytes: 4 << 10}
 	k := newKit(t, cfg)

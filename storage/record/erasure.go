@@ -112,6 +112,8 @@ type Erasures struct {
 	// Oldest is the earliest time of the markers, and Purge is set if any of them has it.
 	Oldest int64
 	Purge  bool
+	// Trimmed is the log's start offset, or 0. The records before it are covered whatever their key.
+	Trimmed int64
 
 	keys   []ErasedKey
 	sorted bool
@@ -144,8 +146,8 @@ func (s *Erasures) Keys() []ErasedKey {
 
 // Covers reports whether a marker erases the record with a key and an offset.
 func (s *Erasures) Covers(key []byte, offset int64) bool {
-	if key == nil {
-		return false
+	if offset < s.Trimmed || key == nil {
+		return offset < s.Trimmed
 	}
 	keys, hash := s.Keys(), HashKey(key)
 	for i := sort.Search(len(keys), func(i int) bool { return keys[i].Digest.Hash() >= hash }); i < len(keys) && keys[i].Digest.Hash() == hash; i++ {

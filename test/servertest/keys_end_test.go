@@ -2,8 +2,11 @@ package servertest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -45,6 +48,7 @@ func movableClock() (Option, func(time.Duration)) {
 	return WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }), func(d time.Duration) { ahead.Add(int64(d)) }
 }
 
+//test:race
 func TestClosedStreams(t *testing.T) {
 	parallel(t)
 	const one, many, read = "POST /v1/topics/chats/records?key=", "POST /v1/topics/chats/batches", "GET /v1/topics/chats/records?key="
@@ -90,6 +94,7 @@ func TestClosedStreams(t *testing.T) {
 	wantHistory(t, n, "chats", "k", "abcd")
 }
 
+//test:quick
 func TestStreamsExpire(t *testing.T) {
 	parallel(t)
 	clock, advance := movableClock()
@@ -120,12 +125,13 @@ func TestStreamsExpire(t *testing.T) {
 		wantHistory(t, n, "copy", key, want)
 	}
 
-	wantText(t, call(t, n, "PATCH /v1/topics/chats", `{"configs":{"chronik.key.ttl.ms":"3600000"}}`, jsonType), 200, "immediately erases each key")
+	wantText(t, call(t, n, "PATCH /v1/topics/chats", `{"configs":{"chronik.key.ttl.ms":"3600000"}}`, "Content-Type: application/merge-patch+json"), 200, "immediately erases each key")
 	for key, want := range map[string]string{"written": "new", "renewed": "vv", "kept": ""} {
 		wantHistory(t, n, "chats", key, want)
 	}
 }
 
+//test:race
 func TestErasedKeysStartAgain(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, NoSync())
@@ -151,6 +157,14 @@ func TestErasedKeysStartAgain(t *testing.T) {
 	awaitProgress(t, n, last, erasureDone)
 	wantHistory(t, c.Nodes[2], "t", "k", "new")
 	wantHistory(t, c.Nodes[2], "t", "other", "old")
+	topic, _ := n.Broker.Topic("t")
+	quarantine := filepath.Join(n.o.cfg.DataDir, "logs", "quarantine")
+	for p := range 2 {
+		if err := errors.Join(os.MkdirAll(quarantine, 0o700), os.WriteFile(fmt.Sprintf("%s/%x-%d-1.seg", quarantine, topic.ID[:], p), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantText(t, call(t, c.Nodes[1], "GET "+last, ""), 200, "logs/quarantine")
 	call(t, n, "GET /v1/topics/t/erasures/unknown", "").want(t, http.StatusNotFound)
 }
 
@@ -172,7 +186,7 @@ func TestOnlyUsersWithDeleteErase(t *testing.T) {
 		{"POST /v1/topics/t/batches?partition=0", string(marker.Batch()), writer + "|Content-Type: application/vnd.kafka.recordbatch.v2", 400, ""},
 		{"POST /v1/topics/t/records?key=k&close=true", "last", writer, 201, ""},
 		{"GET /v1/topics/t/records?key=k", "", admin, 200, "kept"},
-		{"PATCH /v1/topics/t", `{"configs":{"chronik.key.ttl.writers":"true"}}`, admin + "|" + jsonType, 200, ""},
+		{"PATCH /v1/topics/t", `{"configs":{"chronik.key.ttl.writers":"true"}}`, admin + "|Content-Type: application/merge-patch+json", 200, ""},
 		{"POST /v1/topics/t/records?key=other&ttl=1h", "x", writer, 201, ""},
 	})
 }

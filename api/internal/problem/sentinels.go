@@ -240,6 +240,7 @@ var sentinels = [...]mapping{
 	{plog.ErrStaleIncarnation, CodeNotLeader},
 	{plog.ErrDeleted, CodeUnknownTopic},
 	{plog.ErrDiskFull, CodeDiskFull},
+	{plog.ErrUnstable, CodeThrottled},
 	{plog.ErrBacklog, CodeThrottled},
 	{plog.ErrClosed, CodeShuttingDown},
 	{plog.ErrFormat, CodeInternal},

@@ -142,7 +142,7 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 		}
 		ps.next, ps.autoReset = next, index < 0 || next == 0 && ps.mayHaveBeenSkipped()
 	}
-	if at == nil && r.opts.Query.HasKey && r.opts.Tail >= 0 {
+	if at == nil && r.topics[0].homes != nil && r.opts.Tail > 0 {
 		if err := r.seekKeyTail(ctx); err != nil {
 			return err
 		}

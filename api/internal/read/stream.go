@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -179,10 +178,40 @@ func (r *Reader) MayBeTruncated() bool {
 // seekKeyTail moves the partitions to the first of the key's last Options.Tail records.
 func (r *Reader) seekKeyTail(ctx context.Context) error {
 	if r.timePos != nil {
-		return problem.InvalidParameter("tail", "cannot count the records of a key in a topic with over %d partitions; use order=newest and limit", MaxPartitions)
+		return r.lengthenTail(ctx)
 	}
+	starts, err := r.findKeyTail(ctx, r.opts.Scope, r.opts.Partition)
+	for i := range r.parts {
+		ps := &r.parts[i]
+		ps.next = starts[partitionName{ps.topic.Name, ps.partition}]
+	}
+	return err
+}
+
+// lengthenTail is seekKeyTail for a wide topic. Its cursor has room for one length only, and a read of all its
+// partitions from their ends would be a scan. So the key's own partitions decide the length.
+func (r *Reader) lengthenTail(ctx context.Context) error {
+	length := r.opts.Tail
+	for _, home := range r.topics[0].homes {
+		starts, err := r.findKeyTail(ctx, OnePartition, home)
+		if err != nil {
+			return err
+		}
+		if int(home) < len(r.parts) {
+			length = max(length, r.visibleEnd(&r.parts[home])-starts[partitionName{r.topics[0].topic.Name, home}])
+		}
+	}
+	r.opts.Tail = length
+	for i := range r.parts {
+		r.parts[i].next = max(r.parts[i].offsets.LogStart, r.visibleEnd(&r.parts[i])-length)
+	}
+	return nil
+}
+
+// findKeyTail reads the key's last records, and updates the offsets of their partitions.
+func (r *Reader) findKeyTail(ctx context.Context, scope Scope, number int32) (tailStarts, error) {
 	o, topics := DefaultOptions(), make([]server.Topic, len(r.topics))
-	o.Scope, o.Partition, o.Order, o.MaxRecords = r.opts.Scope, r.opts.Partition, NewestFirst, r.opts.Tail
+	o.Scope, o.Partition, o.Order, o.MaxRecords = scope, number, NewestFirst, r.opts.Tail
 	o.Isolation, o.Linearizable, o.Memory = r.opts.Isolation, r.opts.Linearizable, r.opts.Memory
 	o.Query.HasKey, o.Query.Key = true, r.opts.Query.Key
 	for i, ts := range r.topics {
@@ -190,14 +219,17 @@ func (r *Reader) seekKeyTail(ctx context.Context) error {
 	}
 	back, err := r.engine.Open(ctx, o, topics...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer back.Close()
 	defer back.Release()
 	starts := tailStarts{}
 	for i := range back.parts {
 		if ps := &back.parts[i]; !ps.skipped {
-			r.parts[i].offsets, starts[partitionName{ps.topic.Name, ps.partition}] = ps.offsets, ps.next
+			starts[partitionName{ps.topic.Name, ps.partition}] = ps.next
+			if scope == r.opts.Scope {
+				r.parts[i].offsets = ps.offsets
+			}
 		}
 	}
 	err = back.Start(ctx)
@@ -205,10 +237,7 @@ func (r *Reader) seekKeyTail(ctx context.Context) error {
 		_, n, err = back.Next(ctx, starts)
 		err = cmp.Or(err, context.Cause(ctx))
 	}
-	for i := range r.parts {
-		r.parts[i].next = starts[partitionName{r.parts[i].topic.Name, r.parts[i].partition}]
-	}
-	return err
+	return starts, err
 }
 
 type partitionName struct {

@@ -70,11 +70,20 @@ type internalLog struct{ *plog.Log }
 
 // Erase implements keypurge.Log.
 func (l internalLog) Erase(ctx context.Context, set *record.Erasures, _ plog.Suspects) error {
+	if set.Len() == 0 {
+		return nil
+	}
 	return l.CompactBelow(ctx, set.Keys()[0].Offset)
 }
 
+// Quarantined is the result of ErasedTo for a log with files that only an operator removes.
+const Quarantined = -1
+
 // ErasedTo returns the offset below which no file of this node has records that a marker of a log covers.
 func (h *Replicas) ErasedTo(id plog.ID) int64 {
+	if names, _ := h.store.Quarantined(id); len(names) > 0 {
+		return Quarantined
+	}
 	if log, ok := h.store.Log(id); ok {
 		return log.ErasedOffset()
 	}

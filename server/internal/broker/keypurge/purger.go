@@ -124,7 +124,7 @@ func (p *Purger) rewrite(ctx context.Context) error {
 	}
 	for from := p.from; from < p.to; {
 		set, next, err := p.erasures(ctx, from, p.to)
-		if err == nil && set.Len() > 0 {
+		if err == nil {
 			err = p.Log.Erase(ctx, set, func(visit func(from, to int64)) error {
 				return p.Replica.Suspects(ctx, set, p.Log.StartOffset(), next, visit)
 			})

@@ -31,7 +31,7 @@ func TestEveryRuleIsBound(t *testing.T) {
 // A row without a rule is not backed up, so that choice is confirmed here.
 func TestSpacesThatBackupsOmit(t *testing.T) {
 	want := strings.Fields(`barrier compacted damage down epochs fence full health key-uses listeners object-store queue-guard racks remote requests
-		restore retired security source-secret spread standby-cut standby-mark topic-restore version waiting`)
+		restore retired security source-secret spread standby-cut standby-mark standbys topic-restore version waiting`)
 	seen := map[string]bool{}
 	for _, s := range spaces.All() {
 		if s.BackedUp() == slices.Contains(want, s.Name) || seen[s.Name] {

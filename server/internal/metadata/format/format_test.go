@@ -29,7 +29,8 @@ func TestEffective(t *testing.T) {
 }
 
 // A format version must not be raised without a Feature that gates it. The table has the
-// versions of 0.5.0, the last release, except for the unreleased metadata commands 9, pages of locks and the formats of overlapping cycles.
+// versions of 0.5.0, the last release, except for the unreleased metadata commands 9, pages of locks, checkpoints 6 and the formats of
+// overlapping cycles.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -48,7 +49,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"server/queue/internal/delivery/page_locks.go", "locksVersion", "1"},
 		{"server/txn/record.go", "requestVersion", "0"},
 		{"storage/journal/file.go", "overlapVersion", "2"},
-		{"storage/plog/checkpoint.go", "checkpointVersion", "5"},
+		{"storage/plog/checkpoint.go", "checkpointVersion", "6"},
 		{"storage/plog/format.go", "formatVersion", "1"},
 		{"storage/plog/format.go", "overlapFormat", "2"},
 		{"storage/plog/state.go", "stateVersion", "1"},
