@@ -30,7 +30,7 @@ func FuzzReadList(f *testing.F) {
 		checkField(t, b, readList.answer)
 		checkField(t, b, FindKeyBatch.answer)
 		checkField(t, b, KeyStream.answer)
-		checkField(t, b, Erase.request)
+		checkField(t, b, Erase.question)
 	})
 }
 
