@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -43,7 +45,7 @@ func TestMirrorCarriesErasuresAndClosedStreams(t *testing.T) {
 	resumeMirror(t, n, false)
 	awaitCopied(t, source, n, "t")
 	wantKeyValues(t, n, "t", "ada", "")
-	wait.UntilState(t, "the mirror's purge", func() (bool, any) { return filesWithText("SECRET", n) == nil, filesWithText("SECRET", n) })
+	awaitNoFileWith(t, "SECRET", n)
 	wantVerified(t, n)
 
 	produce(t, source, "t?key=timed&ttl=1s", "expires")
@@ -83,14 +85,11 @@ func TestErasureWaitsForAStandby(t *testing.T) {
 	awaitStandby(t, n)
 	n.Kill()
 	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
-	wait.Until(t, "the source's purge", func() bool { return filesWithText("SECRET", source) == nil })
+	awaitNoFileWith(t, "SECRET", source)
 	source.Restart()
 	awaitProgress(t, source, progress, "chronik cluster forget-standby "+id)
 	n.Restart()
-	awaitProgress(t, source, progress, erasureDone)
-	if files := filesWithText("SECRET", n); files != nil {
-		t.Errorf("the erasure is done, but these files have its data: %q", files)
-	}
+	awaitErased(t, source, progress, n)
 	wantVerified(t, n)
 
 	n.Kill()
@@ -128,5 +127,76 @@ func TestErasureAfterAFailoverReachesTheFormerSource(t *testing.T) {
 		t.Errorf("%q is set aside", got)
 	}
 	awaitProgress(t, n, progress, erasureDone)
-	wait.UntilState(t, "the files", func() (bool, any) { return filesWithText("SECRET", old, n) == nil, filesWithText("SECRET", old, n) })
+	awaitNoFileWith(t, "SECRET", old, n)
+}
+
+func TestErasureEndsAlthoughTheStandbyMissedItsMarker(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "t?key=ada", "SECRET")
+	awaitStandby(t, n)
+	n.stop()
+	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
+	awaitProgress(t, source, progress, "has data about the key's jobs")
+	trimSource(t, source, "t", produce(t, source, "t?key=bob", "kept").Offset)
+	n.Restart()
+	awaitErased(t, source, progress, n)
+}
+
+func TestErasureWaitsForTheBucketOfAStandby(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, append(withShortPoints(s), withMirrors(t))...)
+	createSourceTopic(t, source, "t", 1, map[string]string{"compression.type": "uncompressed"})
+	createMirror(t, n, standbySettings(false, source))
+	produce(t, source, "t?key=ada", "SECRET")
+	awaitStandby(t, n)
+	createPoint(t, n)
+	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
+	awaitNoFileWith(t, "SECRET", source, n)
+	awaitProgress(t, n, progress, "restore_points")
+	for range 3 { // Each round follows a report.
+		awaitStandby(t, n)
+	}
+	awaitProgress(t, source, progress, n.Broker.Cluster().ClusterID)
+	createPoint(t, n)
+	awaitProgress(t, source, progress, erasureDone)
+	wantNotInBucket(t, s, "SECRET")
+}
+
+// The logs have the same records, and differ only in the marker at their last offset.
+func TestStandbyNoticesAnotherErasureAtARestoredSource(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "t?key=ada", "SECRET")
+	restore := snapshotDisks(t, source)
+	requestErasure(t, source, "t/records?key=nobody")
+	pauseStandby(t, n)
+	restore()
+	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
+	putMirror(t, n, standbySettings(true, source)).want(t, http.StatusOK)
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	awaitStandby(t, n)
+	awaitErased(t, source, progress, n)
+	wantKeyValues(t, n, "t", "ada", "")
+	wantVerified(t, n)
+}
+
+func TestCopiedStreamHeadersEndNothing(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, nil)
+	produce(t, source, "t?key=ada", "first")
+	copied := &kgo.Record{Topic: "t", Key: []byte("ada"), Value: []byte("copy"), Headers: []kgo.RecordHeader{
+		{Key: partition.ExpiresAtHeader, Value: []byte("1")}, {Key: partition.ClosedHeader, Value: []byte("true")},
+	}}
+	if err := kafkaClient(t, []*Node{source}).ProduceSync(t.Context(), copied).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, source, "t?key=chat&close=true", "bye")
+	createMirror(t, n, mirrorSettings([]*Node{source}, "t"))
+	awaitCopied(t, source, n, "t")
+	beginPromotion(t, n, client.MirrorPromoteOptions{})
+	awaitPromotion(t, n, "complete")
+	wantProblem(t, call(t, n, "POST /v1/topics/t/records?key=chat", "more"), http.StatusConflict, "stream_closed")
+	produce(t, n, "t?key=ada", "more")
+	wantKeyValues(t, n, "t", "ada", "first copy more")
 }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -49,6 +49,15 @@ func filesWithText(text string, nodes ...*Node) (found []string) {
 		})
 	}
 	return found
+}
+
+// awaitErased checks that no file of some nodes has a secret once an erasure is done.
+func awaitErased(t *testing.T, n *Node, progress string, nodes ...*Node) {
+	t.Helper()
+	awaitProgress(t, n, progress, erasureDone)
+	if files := filesWithText("SECRET", nodes...); files != nil {
+		t.Errorf("the erasure is done, but these files have its data: %q", files)
+	}
 }
 
 func awaitCounts(t *testing.T, n *Node, queue, want string, header ...string) {
@@ -102,10 +111,7 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	}
 	produce(t, n, "jobs?key=ada", "new-life")
 	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, wantJobValues(t, n, "new-life")["new-life"].Receipt)
-	awaitProgress(t, c.Nodes[2], progress, erasureDone)
-	if files := filesWithText("SECRET", all...); files != nil {
-		t.Errorf("the erasure is done, but these files have its data: %q", files)
-	}
+	awaitErased(t, c.Nodes[2], progress, all...)
 	awaitCounts(t, n, "work", "{Waiting:0 Locked:0 Delayed:0 Dead:2 Expired:0}")
 	wantValues(t, n, "dead", "kept-dead", "new-life")
 
@@ -116,16 +122,7 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	promoteStandby(t, standby, false)
 	wantJobs(t, standby, map[string]string{"0/0": "canceled 1", "0/4": "dead 1 kept-reason"})
 	wantValues(t, standby, "dead", "kept-dead", "new-life")
-	storedRestore(t, storedBackupOf(t, standby), Start(t, NoSync()))
-}
-
-func storedBackupOf(t *testing.T, n *Node) string {
-	t.Helper()
-	dir := t.TempDir() + "/backup"
-	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+	storedRestore(t, takeForRewind(t, standby), Start(t, NoSync()))
 }
 
 // The log still has the records here, so only the queue keeps them from their workers.
@@ -173,8 +170,9 @@ func TestErasedJobsAreNeverDelivered(t *testing.T) {
 func TestErasureRemovesWebhookAttempts(t *testing.T) {
 	parallel(t)
 	e := newPushEndpoint(t).listen()
-	n := Start(t, pushAllow(e.addr), NoSync())
+	n, standby := Start(t, pushAllow(e.addr), withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
 	create(t, n, `{"name":"t","partitions":1}`)
+	createMirror(t, standby, standbySettings(false, n)) // It has no copy of the history, so the progress must not wait for one.
 	pushCreate(t, n, e, `"backoff_ms":[3600000],`, "")
 	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
 		if strings.HasPrefix(body, "SECRET") {
@@ -185,10 +183,8 @@ func TestErasureRemovesWebhookAttempts(t *testing.T) {
 	produce(t, n, "t?key=bob", "kept")
 	produce(t, n, "t?key=ada", "SECRET")
 	awaitAttempts(t, n, 2)
-	awaitProgress(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), erasureDone)
-	if files := filesWithText("SECRET", n); files != nil {
-		t.Errorf("the erasure is done, but these files have its data: %q", files)
-	}
+	awaitStandby(t, standby)
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n, standby)
 	awaitCounts(t, n, "q", noJobs)
 	n.Restart()
 	if all := attemptsOf(t, n, allAttempts); len(all) != 1 || all[0].Response != "got kept" {
@@ -202,7 +198,7 @@ func TestDeadLettersEraseOtherRecordsOnlyWithPermission(t *testing.T) {
 	n := Start(t, WithSecret(t), WithEnforced(), NoSync())
 	admin, alice := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("alice")
 	grant := func(op auth.Operation, kind auth.ResourceType, name string) {
-		acl := auth.ACL{Pattern: auth.Pattern{Type: kind, Name: name, Kind: auth.Literal}, Principal: "User:alice", Host: "*", Operation: op, Allow: true}
+		acl := auth.ACL{Pattern: auth.Pattern{Type: kind, Name: name, Kind: auth.Literal}, Principal: "User:alice", Host: "*", Operation: op}
 		if err := n.Node().Security().AddACL(t.Context(), &auth.Identity{Principal: auth.RootPrincipal}, acl); err != nil {
 			t.Fatal(err)
 		}
@@ -230,5 +226,73 @@ func TestDeadLettersEraseOtherRecordsOnlyWithPermission(t *testing.T) {
 	awaitProgress(t, n, progress, erasureDone, admin)
 	if got := ledger(); got != "" {
 		t.Errorf("with Delete, the ledger has %q", got)
+	}
+}
+
+func rejectJob(t *testing.T, n *Node, value string) {
+	t.Helper()
+	storedAck(t, n, `{"reject":[{"receipt":%q,"reason":%q,"traceback":%[2]q}]}`, wantJobValues(t, n, value)[value].Receipt, value+"-error")
+}
+
+func awaitNoFileWith(t *testing.T, text string, nodes ...*Node) {
+	t.Helper()
+	wait.UntilState(t, "files without "+text, func() (bool, any) {
+		files := filesWithText(text, nodes...)
+		return files == nil, files
+	})
+}
+
+func TestExpiredKeyLosesItsJobs(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=chat", "SECRET-dead")
+	rejectJob(t, n, "SECRET-dead")
+	produce(t, n, "t?key=bob", "kept")
+	rejectJob(t, n, "kept")
+	call(t, n, "PATCH /v1/queues/work", `{"paused":true}`, jsonType).want(t, http.StatusOK)
+	produce(t, n, "t?key=chat&ttl=1s", "SECRET-waiting")
+	awaitCounts(t, n, "work", "{Waiting:0 Locked:0 Delayed:0 Dead:1 Expired:0}")
+	awaitNoFileWith(t, "SECRET", n)
+	wantValues(t, n, "dead", "kept")
+}
+
+// As after a reset, the new state does not know which markers the old one has completed.
+func TestNewQueueStateErasesEarlierDeadLetters(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, NoSync())
+	n := c.Nodes[0]
+	for topic, replicas := range map[string][]server.NodeID{"t": {1}, "dead": {3}} {
+		if _, err := n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: topic, Assignment: [][]server.NodeID{replicas}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=ada", "SECRET")
+	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, wantJobValues(t, n, "SECRET")["SECRET"].Receipt)
+	c.Nodes[2].stop()
+	progress := requestErasure(t, n, "t/records?key=ada&purge=true")
+	awaitProgress(t, n, progress, `"kind":"queue","partition":0,"name":"work"`)
+	call(t, n, "DELETE /v1/queues/work", "").want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead","from":"latest"}`, jsonType).want(t, http.StatusCreated)
+	awaitCounts(t, n, "work", noJobs)
+	c.Nodes[2].Restart()
+	awaitErased(t, n, progress, c.Nodes...)
+}
+
+func TestFinishedErasureDoesNotWaitForLaterOnes(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "t?key=ada", "first")
+	rejectJob(t, source, "first")
+	awaitStandby(t, n)
+	first := requestErasure(t, source, "t/records?key=ada&purge=true")
+	awaitProgress(t, source, first, erasureDone)
+	produce(t, source, "t?key=bob", "SECRET")
+	rejectJob(t, source, "SECRET")
+	n.Kill()
+	awaitProgress(t, source, requestErasure(t, source, "t/records?key=bob&purge=true"), "has data about the key's jobs")
+	if body := call(t, source, "GET "+first, "").body; !strings.Contains(string(body), erasureDone) {
+		t.Errorf("the first erasure is pending again: %s", body)
 	}
 }
