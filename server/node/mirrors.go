@@ -19,7 +19,8 @@ func (n *Node) openMirrors() (err error) {
 		OpenTransactions: n.txns.OpenKafkaTransactions, CheckPush: endpoints.Check, FenceLease: n.o.Tuning.FenceLease,
 		Logger: n.log.With("part", "mirrors"), Registry: n.registry, Now: n.o.Now,
 		Allow: n.cfg.MirrorAllow, Listeners: n.clusterListeners, HasObjectStore: n.objects.store != nil, FetchMemory: int64(n.cfg.MaxInFlightBytes),
-		Network: egress.Network{Dial: n.o.Tuning.DialMirror}, Interval: n.o.Tuning.MirrorInterval, Mutation: n.o.Tuning.MirrorMutation,
+		StoreErasedTo: n.objects.backup.ErasedTo,
+		Network:       egress.Network{Dial: n.o.Tuning.DialMirror}, Interval: n.o.Tuning.MirrorInterval, Mutation: n.o.Tuning.MirrorMutation,
 	})
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/forward"
@@ -38,14 +39,20 @@ func (n *Node) openQueues() {
 	n.registry.MustRegister(queue.NewCollector(n.queues))
 }
 
-// copyHolders returns the replicas and standbys that may still have the records of an erasure.
-func (n *Node) copyHolders(ctx context.Context, t server.Topic, e server.Erasure) ([]server.Holder, error) {
-	replicas, err := n.broker.ErasureHolders(ctx, t, e)
-	if err != nil {
-		return nil, err
+// copyHolders returns the places besides queues that may still have the records of an erasure.
+func (n *Node) copyHolders(ctx context.Context, t server.Topic, e server.Erasure) (holders []server.Holder, _ error) {
+	services := []api.ErasureHolders{n.broker, n.mirrors}
+	if !t.Internal { // Its objects leave with the restore points, which the progress of the jobs' topic names.
+		services = append(services, n.objects.backup)
 	}
-	standbys, err := n.mirrors.ErasureHolders(ctx, t, e)
-	return append(replicas, standbys...), err
+	for _, service := range services {
+		found, err := service.ErasureHolders(ctx, t, e)
+		if err != nil {
+			return nil, err
+		}
+		holders = append(holders, found...)
+	}
+	return holders, nil
 }
 
 // handOverQueues is server.Options.BeforeHandover.

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,8 +49,15 @@ type erasure struct {
 	writingLetters       sync.Mutex // held from the reading of records until their letters are appended
 }
 
-// purgeKey is the key of the markers that make a topic purge. No record has it.
-func purgeKey() record.KeyDigest { return record.KeyDigest{} }
+// purgePrefix is the part of a purgeKey that identifies the queue and its partition.
+const purgePrefix = 8
+
+// purgeKey is in the markers that make other topics purge what the sweeps below an offset have removed. No record has it.
+func purgeKey(queue ID, p Partition, swept int64) record.KeyDigest {
+	key := record.DigestOf(fmt.Appendf(nil, "%x%x%d", queue[:], p.TopicID[:], p.Index))
+	binary.BigEndian.PutUint64(key[purgePrefix:], uint64(swept))
+	return key
+}
 
 func (p *ledPartition) erasing() bool { return p.erasure.last > p.state.Erased() }
 
@@ -208,7 +216,7 @@ func (p *ledPartition) purgeErased() error {
 		return err
 	}
 	e, round, letters := &p.erasure, p.currentRound(), p.queue.Settings.DeadLetterTopic
-	to := e.settled
+	to, urgent := e.settled, e.purge
 	p.leave()
 	ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
 	defer cancel()
@@ -217,14 +225,17 @@ func (p *ledPartition) purgeErased() error {
 	}
 	for _, name := range purgedTopics(letters) {
 		t, err := p.l.o.Cluster.Topic(name)
-		if err != nil || !t.Internal && (name != letters || !p.l.o.Cluster.TopicLimits(t).Erases) {
+		limits := p.l.o.Cluster.TopicLimits(t)
+		if err != nil || name == letters && !limits.Erases {
 			continue
 		}
 		for i := range t.Partitions {
 			if name == staterecord.Topic && i != p.session.Partition(t.Partitions) {
 				continue
 			}
-			if _, err := p.l.o.Erasure.Erase(ctx, name, i, []record.KeyDigest{purgeKey()}, true); err != nil {
+			// Unless that would be too late, the topic shares one pass between the purges of all queues.
+			_, err := p.l.o.Erasure.Erase(ctx, name, i, []record.KeyDigest{purgeKey(p.queueID, p.id, to)}, urgent || p.eraseLag() < limits.EraseLag)
+			if err != nil {
 				return fmt.Errorf("purge %s/%d: %w", name, i, err)
 			}
 		}

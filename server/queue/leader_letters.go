@@ -56,7 +56,9 @@ func (p *ledPartition) writeLetters() {
 	}
 	for letters := p.state.TakeLetters(); len(letters) > 0; {
 		var group []letterAttempt
-		_ = p.refresh() // for new markers; without them, their sweep follows these letters
+		if p.erasure.possible {
+			_ = p.refresh() // If it misses new markers, their sweep follows these letters.
+		}
 		p.erasure.writingLetters.Lock()
 		group, letters = p.prepareLetters(letters)
 		settings := &p.queue.Settings

@@ -167,8 +167,10 @@ func (p *ledPartition) loadState() error {
 			return err
 		}
 	}
-	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); erases && len(pages) == 0 { // A new state has nothing to erase.
-		state.SetErased(offsets.HighWatermark)
+	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); erases && len(pages) == 0 {
+		if _, err := p.l.o.Cluster.Topic(q.Settings.DeadLetterTopic); err != nil { // No earlier state has left letters to erase.
+			state.SetErased(offsets.HighWatermark)
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

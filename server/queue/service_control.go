@@ -74,7 +74,7 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 			response.Jobs, err = s.leader.serveJobs(ctx, r.Jobs)
 		}
 	case r.Marker != nil:
-		response.Marker, err = s.leader.lastPurge(ctx, r.Marker)
+		response.Marker, err = s.leader.findPurges(ctx, r.Marker)
 	case r.Permits != nil:
 		response.Permits, err = s.servePermits(ctx, r.Permits)
 	case len(r.Status) > 0 && len(r.Status) <= MaxQueues:

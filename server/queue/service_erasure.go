@@ -1,10 +1,12 @@
 package queue
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -22,10 +24,11 @@ type ErasureOptions struct {
 	Holders func(context.Context, server.Topic, server.Erasure) ([]server.Holder, error)
 }
 
-// markerRequest asks a partition's leader for the offset after its last marker with purgeKey, or 0.
+// markerRequest asks a partition's leader for the offset below which it has a successor of each purgeKey that has any.
 type markerRequest struct {
 	Topic string
 	Index int32
+	Keys  []record.KeyDigest
 }
 
 // ErasureHolders implements api.ErasureHolders. A queue that cannot respond is a holder.
@@ -34,13 +37,16 @@ func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.E
 		return nil, err
 	}
 	var letters []string
+	var keys []record.KeyDigest
 	for _, q := range s.List() {
 		if !slices.Contains(q.Settings.Topics, t.Name) {
 			continue
 		}
 		letters = append(letters, q.Settings.DeadLetterTopic)
 		for _, i := range slices.Sorted(maps.Keys(e.Markers)) {
-			response, err := s.sendJobs(ctx, q, &placedPartition{Partition: Partition{q.Name, t.ID, i}, topic: t}, jobRequest{Erased: true})
+			id := Partition{q.Name, t.ID, i}
+			keys = append(keys, purgeKey(q.ID, id, e.Markers[i]+1))
+			response, err := s.sendJobs(ctx, q, &placedPartition{Partition: id, topic: t}, jobRequest{Erased: true})
 			detail := "the queue has yet to remove its data about the key's jobs"
 			if err != nil {
 				detail += ": " + err.Error()
@@ -59,21 +65,21 @@ func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.E
 		return nil, err
 	}
 	for _, name := range purgedTopics(letters...) {
-		holders = append(holders, s.purgeHolders(ctx, name, e)...)
+		holders = append(holders, s.purgeHolders(ctx, name, keys, e)...)
 	}
 	return holders, nil
 }
 
-// purgeHolders returns the places that have not completed the last purge that any queue has requested of a topic.
-func (s *Service) purgeHolders(ctx context.Context, name string, e server.Erasure) []server.Holder {
+// purgeHolders returns the places that have yet to complete the purges of a topic that followed an erasure.
+func (s *Service) purgeHolders(ctx context.Context, name string, keys []record.KeyDigest, e server.Erasure) []server.Holder {
 	t, err := s.o.Cluster.Topic(name)
 	if err != nil || !s.o.Cluster.TopicLimits(t).Erases {
 		return nil
 	}
-	e.Purge, e.Markers = true, map[int32]int64{}
+	e.Markers = map[int32]int64{}
 	for i := int32(0); i < t.Partitions && err == nil; i++ {
 		var response controlResponse
-		response, err = s.sendToLeader(ctx, &placedPartition{Partition: Partition{TopicID: t.ID, Index: i}, topic: t}, &controlRequest{Marker: &markerRequest{name, i}})
+		response, err = s.sendToLeader(ctx, &placedPartition{Partition: Partition{TopicID: t.ID, Index: i}, topic: t}, &controlRequest{Marker: &markerRequest{name, i, keys}})
 		if response.Marker > 0 {
 			e.Markers[i] = response.Marker - 1
 		}
@@ -91,14 +97,24 @@ func (s *Service) purgeHolders(ctx context.Context, name string, e server.Erasur
 	return holders
 }
 
-func (l *Leader) lastPurge(ctx context.Context, r *markerRequest) (end int64, _ error) {
+func (l *Leader) findPurges(ctx context.Context, r *markerRequest) (end int64, _ error) {
 	offsets, err := l.logs.Offsets(r.Topic, r.Index)
-	for from := offsets.LogStart; err == nil && from < offsets.HighWatermark; {
+	wanted := slices.Clone(r.Keys)
+	for from := offsets.LogStart; err == nil && from < offsets.HighWatermark && len(wanted) > 0; {
 		var set *record.Erasures
 		set, from, err = l.logs.Erasures(ctx, r.Topic, r.Index, from, offsets.HighWatermark)
-		if err == nil && set.Len() > 0 && set.Keys()[0].Digest == purgeKey() {
-			end = set.Keys()[0].Offset + 1
+		if err != nil {
+			break
 		}
+		all := set.Keys()
+		wanted = slices.DeleteFunc(wanted, func(key record.KeyDigest) bool {
+			i := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].Digest[:], key[:]) >= 0 })
+			found := i < len(all) && bytes.HasPrefix(all[i].Digest[:], key[:purgePrefix])
+			if found {
+				end = max(end, all[i].Offset+1)
+			}
+			return found
+		})
 	}
 	return end, err
 }

@@ -166,13 +166,16 @@ func TestErasureWaitsForTheBucketOfAStandby(t *testing.T) {
 // The logs have the same records, and differ only in the marker at their last offset.
 func TestStandbyNoticesAnotherErasureAtARestoredSource(t *testing.T) {
 	source, n := startStandby(t)
+	skipFirstPurge(t, source, "t")
 	produce(t, source, "t?key=ada", "SECRET")
+	awaitStandby(t, n)
 	restore := snapshotDisks(t, source)
 	requestErasure(t, source, "t/records?key=nobody")
 	pauseStandby(t, n)
 	restore()
 	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
-	putMirror(t, n, standbySettings(true, source)).want(t, http.StatusOK)
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	awaitStop(t, n, "t", "diverged")
 	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
 	awaitStandby(t, n)
 	awaitErased(t, source, progress, n)

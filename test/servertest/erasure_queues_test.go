@@ -106,7 +106,7 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	progress := requestErasure(t, c.Nodes[1], "jobs/records?key=ada&purge=true")
 	wantJobs(t, n, map[string]string{"0/0": "canceled 1", "0/1": "canceled 1", "0/4": "dead 1 kept-reason"})
 	renewal := call(t, n, "POST /v1/queues/work/ack", fmt.Sprintf(`{"reject":[`+failure+`]}`, jobs["SECRET-locked"].Receipt), jsonType)
-	if !strings.Contains(string(renewal.body), "lock_expired") {
+	if !strings.Contains(string(renewal.body), `"status":"expired"`) {
 		t.Errorf("a worker still has its job: %s", renewal.body)
 	}
 	produce(t, n, "jobs?key=ada", "new-life")
@@ -131,7 +131,7 @@ func TestErasedJobsAreNeverDelivered(t *testing.T) {
 	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 1}))
 	create(t, n, `{"name":"t","partitions":1}`)
 	skipFirstPurge(t, n, "t")
-	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"order_by_key":true}`, jsonType).want(t, http.StatusCreated)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"ordering":"key"}`, jsonType).want(t, http.StatusCreated)
 	call(t, n, "PUT /v1/queues/filtered", `{"topics":["t"],"where":"key == 'ada'"}`, jsonType).want(t, http.StatusCreated)
 	done := produce(t, n, "t?key=ada", "done")
 	acceptJobs(t, n, wantJobValues(t, n, "done"))

@@ -201,11 +201,13 @@ func TestSchemaWriteRetryAfterLatestHasMoved(t *testing.T) {
 func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 	parallel(t)
 	n := startSchemaCluster(t, NoSync()).Nodes[0]
-	create(t, n, `{"name":"t","partitions":2,"configs":{"cleanup.policy":"compact"}}`)
+	create(t, n, `{"name":"t","partitions":2}`)
+	create(t, n, `{"name":"table","partitions":2,"configs":{"cleanup.policy":"compact"}}`)
 	addVersion(t, n, "t-key", schema.Avro, `"int"`)
+	addVersion(t, n, "table-key", schema.Avro, `"int"`)
 	addVersion(t, n, "t-value", schema.Avro, saleAvro)
 	const query, first = "schema=latest&key_schema=latest", "expect_key_offset=-1&"
-	call(t, n, "PUT /v1/topics/t/keys/9?"+query, `{"id":1}`, jsonType).want(t, http.StatusCreated)
+	call(t, n, "PUT /v1/topics/table/keys/9?key_schema=latest", `{"id":1}`, jsonType).want(t, http.StatusCreated)
 	writes := [][4]string{
 		{"POST /v1/topics/t/records?key=1&" + first, jsonType, `{"id":1}`, "value"},
 		{"POST /v1/topics/t/records?key=2&", "If-None-Match: *", `{"id":1}`, "value"},
@@ -217,7 +219,7 @@ func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 	send := func(i int, id string) answer {
 		return call(t, n, writes[i][0]+query, writes[i][2], writes[i][1], fmt.Sprint("Idempotency-Key: ", id, i), verbatim)
 	}
-	positions := regexp.MustCompile(`"(partition|\w*offset)":\d+`)
+	positions := regexp.MustCompile(`"(partition|\w*offset|written)":\d+`)
 	var want [][]string
 	for i := range writes {
 		want = append(want, positions.FindAllString(string(send(i, "old").body), -1))
@@ -232,11 +234,12 @@ func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 	}
 	remove := func() {
 		t.Helper()
-		call(t, n, "DELETE /v1/topics/t/keys/9?key_schema=latest", "", "Idempotency-Key: remove").want(t, http.StatusNoContent)
+		call(t, n, "DELETE /v1/topics/table/keys/9?key_schema=latest", "", "Idempotency-Key: remove").want(t, http.StatusNoContent)
 	}
 	remove()
 	addVersion(t, n, "t-key", schema.Avro, `"long"`)
 	retry("a new key schema")
+	addVersion(t, n, "table-key", schema.Avro, `"long"`)
 	remove()
 	addVersion(t, n, "t-value", schema.Avro, `{"type":"record","name":"Sale","namespace":"shop","fields":[]}`)
 	retry("a new value schema")
@@ -248,7 +251,9 @@ func TestConditionalRetryAfterASchemaChange(t *testing.T) {
 			t.Errorf("%s as a new request: %+v", w[0], p)
 		}
 	}
-	if got := len(recordsInLogs(t, n, "t")); got != 11 {
-		t.Errorf("%d records are stored, want 11", got)
+	for topic, want := range map[string]int{"t": 9, "table": 2} {
+		if got := len(recordsInLogs(t, n, topic)); got != want {
+			t.Errorf("%s has %d records, want %d", topic, got, want)
+		}
 	}
 }

@@ -35,6 +35,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 const (
@@ -73,7 +74,8 @@ type Options struct {
 	Allow          []string        // --mirror-allow
 	Listeners      func() []string // see egress.Options
 	HasObjectStore bool
-	FetchMemory    int64 // in bytes, for large fetches from distant sources
+	StoreErasedTo  func(plog.ID) int64 // the offset below which the records of all markers have left the object store
+	FetchMemory    int64               // in bytes, for large fetches from distant sources
 
 	// The rest is for tests, and may be zero.
 	Network    egress.Network

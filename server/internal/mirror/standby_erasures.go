@@ -30,13 +30,13 @@ func (s *Service) ErasureHolders(_ context.Context, t server.Topic, e server.Era
 			Kind: domain.HolderStandby, Name: name, Detail: "this topic has records that a promotion or a failback has set aside; delete it",
 		})
 	}
-	if s.meta.ReadOnly().Standby.Mirror != "" { // The source knows its standbys.
+	if s.meta.ReadOnly().Standby.Mirror != "" || t.Name == domain.WebhookHistoryTopic { // No other cluster copies these.
 		return holders, nil
 	}
 	for _, id := range s.feed.Standbys() {
 		if !s.feed.HasPurged(id, t, e) {
 			holders = append(holders, server.Holder{Kind: domain.HolderStandby, Name: id, Detail: "this cluster has not reported that it has " +
-				"purged the records, for which it must be an upgraded, running standby without uncopied.* topics; " +
+				"purged its files and its object store, for which it must be an upgraded, running standby without uncopied.* topics; " +
 				"if it no longer exists, run chronik cluster forget-standby " + id})
 		}
 	}
@@ -105,9 +105,12 @@ func (s *standby) report(ctx context.Context) *feed.Report {
 					offsets[i] = 0
 				}
 			}
-			if name := (source.Partition{Topic: e.Topic.Name, Number: p.Number}); e.Topic.Internal && offsets[i] > s.stateMarkers[name] {
+			switch name := (source.Partition{Topic: e.Topic.Name, Number: p.Number}); {
+			case !e.Topic.Internal:
+				offsets[i] = min(offsets[i], s.o.StoreErasedTo(domain.LogID(e.Topic.ID, p.Number)))
+			case offsets[i] > s.stateMarkers[name]:
 				offsets[i] = s.positions[name].Erased // The copy of an internal log has its own offsets.
-			} else if e.Topic.Internal {
+			default:
 				offsets[i] = 0
 			}
 			if known := s.reported[key]; i < len(known) && offsets[i] == 0 { // A node that is down has not got the records back.

@@ -14,10 +14,14 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/mirrors"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/spec/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -92,6 +96,10 @@ func (s *standby) copyTopic(ctx context.Context, m *mirrors.Mirror, name string)
 		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, s.now(), there.Partitions
 	}
 	err = s.alterTopic(ctx, local, spec.Configs, there.Partitions)
+	// The source may trim its markers before they are copied, and still waits for a report.
+	if err == nil && there.Erases && !local.Limits.Erases && s.meta.Allows(format.Erasures) {
+		err = s.meta.SetEntries(ctx, spaces.KeyUses, []meta.EntryChange{{Key: topicmeta.ErasedEntry(local.Topic.ID), Value: []byte{1}}})
+	}
 	values := &cmp.Or(s.localTopic(t), local).Values
 	t.Traits = mirrors.Traits{Chronik: true, Standby: true, Compacted: t.Compacted || there.WasCompacted || values.Compact}
 	if t.Compacted {

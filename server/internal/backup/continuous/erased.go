@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -83,6 +84,18 @@ func (c *scheduler) forgetErased(ctx context.Context) error {
 		}
 	})
 	return c.meta.SetEntries(ctx, spaces.ObjectStore, changes)
+}
+
+// ErasedTo returns an offset below which the records of all of a partition's markers have left the store.
+func (s *Service) ErasedTo(id plog.ID) int64 {
+	switch e := s.erased(id); {
+	case s.state().Store == "" || !s.expected():
+		return math.MaxInt64
+	case e.UnreadFrom < e.UnreadTo:
+		return e.UnreadFrom
+	default:
+		return e.To
+	}
 }
 
 // ErasureHolders implements api.ErasureHolders. It makes no request to the store.

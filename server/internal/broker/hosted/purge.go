@@ -1,8 +1,10 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/broker/keypurge"
@@ -70,7 +72,8 @@ type internalLog struct{ *plog.Log }
 
 // Erase implements keypurge.Log.
 func (l internalLog) Erase(ctx context.Context, set *record.Erasures, _ plog.Suspects) error {
-	return l.CompactBelow(ctx, set.Keys()[0].Offset)
+	last := slices.MaxFunc(set.Keys(), func(a, b record.ErasedKey) int { return cmp.Compare(a.Offset, b.Offset) })
+	return l.CompactBelow(ctx, last.Offset)
 }
 
 // ErasedTo returns the offset below which no file of this node has records that a marker of a log covers.

@@ -36,6 +36,9 @@ const (
 
 func keyUseEntry(id domain.TopicID, use KeyUses) string { return fmt.Sprintf("%x/%d", id[:], use) }
 
+// ErasedEntry is the key of the entry that gives a topic KeysErased.
+func ErasedEntry(id domain.TopicID) string { return keyUseEntry(id, KeysErased) }
+
 // KeyUseTopic returns the topic of an entry in spaces.KeyUses.
 func KeyUseTopic(key string) (id domain.TopicID, ok bool) {
 	text, _, _ := strings.Cut(key, "/")

@@ -54,6 +54,7 @@ type Topic struct {
 	Replication  int16             `json:"replication,omitempty"` // 0 for the default
 	Configs      map[string]string `json:"configs,omitempty"`
 	WasCompacted bool              `json:"was_compacted,omitempty"`
+	Erases       bool              `json:"erases,omitempty"`
 }
 
 // Space has the changed entries of a space. Keys lists all that exist, unless those are the same as before.
@@ -149,6 +150,7 @@ func topicsOf(img *meta.Image) map[string]Topic {
 			Configs: topicmeta.BackedUpConfigs(t.ID, t.Configs, topicmeta.OriginsForBackup(img, t.ID, t.Configs)),
 		}
 		_, topic.WasCompacted = img.Entry(spaces.Compacted, hex.EncodeToString(t.ID[:]))
+		_, topic.Erases = img.Entry(spaces.KeyUses, topicmeta.ErasedEntry(t.ID))
 		if t.RFExplicit {
 			topic.Replication = int16(t.ReplicationFactor())
 		}

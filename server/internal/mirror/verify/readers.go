@@ -1,10 +1,12 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +28,7 @@ const (
 // errTrimmed means that one side has deleted records during the comparison.
 var errTrimmed = errors.New("records were deleted during the comparison")
 
-// reader iterates the committed records of one side.
+// reader iterates the committed records of one side. It returns an erasure marker as a record without a key.
 type reader interface {
 	// next returns the next record below end, or nil. It is valid until the following call.
 	next(ctx context.Context, end int64) (*record.Record, error)
@@ -43,6 +45,7 @@ type localReader struct {
 	after   int64 // the end of batch
 	rec     record.Record
 	held    bool // rec is beyond an earlier end
+	marker  bool // batch is an erasure marker
 }
 
 func (r *localReader) next(ctx context.Context, end int64) (*record.Record, error) {
@@ -54,6 +57,9 @@ func (r *localReader) next(ctx context.Context, end int64) (*record.Record, erro
 				continue
 			}
 			r.rec.Timestamp = timestampOf(r.rec.Timestamp)
+			if r.marker {
+				r.rec.Key = nil
+			}
 			return &r.rec, nil
 		}
 		if r.offset = max(r.offset, r.after); r.batch.Err() != nil || r.offset >= end {
@@ -78,7 +84,8 @@ func (r *localReader) nextBatch(ctx context.Context) (err error) {
 		return fmt.Errorf("read the local log at offset %d: %w", r.offset, err)
 	}
 	h, err := record.ParseHeader(batch)
-	if r.after = h.NextOffset(); err == nil && !h.Control() {
+	_, r.marker, _ = record.ParseErasure(batch)
+	if r.after = h.NextOffset(); err == nil && (!h.Control() || r.marker) {
 		_, err = r.batch.Reset(batch, 0)
 	}
 	return err
@@ -206,23 +213,38 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	case fetched.Err != nil: // the next fetch reports it, if it is in the range
 		next = fetched.Records[len(fetched.Records)-1].Offset + 1
 	}
-	r.collectMarkers(p.RecordBatches)
 	applyWrapperTimes(p.RecordBatches, fetched.Records)
-	r.records, r.offset = fetched.Records, next
+	r.records = fetched.Records
+	r.addMarkers(p.RecordBatches, next)
+	r.offset = next
 	return nil
 }
 
-func (r *sourceReader) collectMarkers(batches []byte) {
-	for r.markers != nil {
+// addMarkers inserts the erasure markers below an offset, which a consumer skips, into the fetched records.
+func (r *sourceReader) addMarkers(batches []byte, end int64) {
+	fetched := len(r.records)
+	for r.target.Chronik {
 		batch, rest, err := record.Split(batches)
 		if err != nil { // A response may end inside a batch.
-			return
-		}
-		if e, ok, _ := record.ParseErasure(batch); ok {
-			h, _ := record.ParseHeader(batch) // It was just parsed.
-			r.markers.Add(h.BaseOffset, &e)
+			break
 		}
 		batches = rest
+		e, ok, _ := record.ParseErasure(batch)
+		h, _ := record.ParseHeader(batch)
+		if !ok || h.BaseOffset < r.offset || h.BaseOffset >= end {
+			continue
+		}
+		if r.markers != nil {
+			r.markers.Add(h.BaseOffset, &e)
+		}
+		var reader record.Reader
+		var control record.Record
+		_, _ = reader.Reset(batch, 0) // It was just parsed.
+		reader.Next(&control)
+		r.records = append(r.records, &kgo.Record{Offset: h.BaseOffset, Timestamp: time.UnixMilli(e.Time), Value: control.Value})
+	}
+	if len(r.records) > fetched {
+		slices.SortFunc(r.records, func(a, b *kgo.Record) int { return cmp.Compare(a.Offset, b.Offset) })
 	}
 }
 

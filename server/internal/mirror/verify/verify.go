@@ -141,6 +141,8 @@ func (c *comparison) compareAll(ctx context.Context) error {
 			return differs(there.Offset, "the record at offset %d is missing here", there.Offset)
 		case there == nil:
 			return differs(here.Offset, "the source has no committed record at offset %d", here.Offset)
+		case local.marker:
+			return nil
 		}
 		c.result.Records++
 		sum.add(here)
