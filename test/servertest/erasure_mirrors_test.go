@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -173,6 +174,9 @@ func TestStandbyNoticesAnotherErasureAtARestoredSource(t *testing.T) {
 	requestErasure(t, source, "t/records?key=nobody")
 	pauseStandby(t, n)
 	restore()
+	for i := range 30 { // Its metadata log passes the index that the standby knew.
+		createSourceTopic(t, source, fmt.Sprint("other", i), 1, nil)
+	}
 	progress := requestErasure(t, source, "t/records?key=ada&purge=true")
 	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
 	awaitStop(t, n, "t", "diverged")

@@ -128,7 +128,7 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 // The log still has the records here, so only the queue keeps them from their workers.
 func TestErasedJobsAreNeverDelivered(t *testing.T) {
 	parallel(t)
-	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 1}))
+	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 4 << 10}))
 	create(t, n, `{"name":"t","partitions":1}`)
 	skipFirstPurge(t, n, "t")
 	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"ordering":"key"}`, jsonType).want(t, http.StatusCreated)

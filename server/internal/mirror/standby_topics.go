@@ -98,7 +98,7 @@ func (s *standby) copyTopic(ctx context.Context, m *mirrors.Mirror, name string)
 	err = s.alterTopic(ctx, local, spec.Configs, there.Partitions)
 	// The source may trim its markers before they are copied, and still waits for a report.
 	if err == nil && there.Erases && !local.Limits.Erases && s.meta.Allows(format.Erasures) {
-		err = s.meta.SetEntries(ctx, spaces.KeyUses, []meta.EntryChange{{Key: topicmeta.ErasedEntry(local.Topic.ID), Value: []byte{1}}})
+		_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: topicmeta.ErasedEntry(local.Topic.ID), Value: []byte{1}})
 	}
 	values := &cmp.Or(s.localTopic(t), local).Values
 	t.Traits = mirrors.Traits{Chronik: true, Standby: true, Compacted: t.Compacted || there.WasCompacted || values.Compact}

@@ -80,7 +80,7 @@ func readTail(p *part) (*tail, error) {
 		h, err := record.ParseHeader(batch)
 		if err != nil {
 			return nil, err
-		} else if hasRecords(h) {
+		} else if hasRecords(h, batch) {
 			return &tail{from: h.BaseOffset, batch: fingerprintOf(batch), holesAt: h.NextOffset()}, nil
 		}
 		end = h.BaseOffset
@@ -88,7 +88,11 @@ func readTail(p *part) (*tail, error) {
 	return &tail{from: end, holesAt: end}, nil
 }
 
-func hasRecords(h record.Header) bool { return h.Count > 0 && !h.Control() }
+// hasRecords includes erasure markers, because a copy that has another marker keeps the erased records.
+func hasRecords(h record.Header, batch []byte) bool {
+	_, erases, _ := record.ParseErasure(batch)
+	return h.Count > 0 && !h.Control() || erases
+}
 
 // within returns the part of a tail from start to end, or nil if there is none.
 func (t *tail) within(start, end int64) *tail {
@@ -120,7 +124,7 @@ func (t *tail) confirm(fetched convert.Input, end int64) (rest *tail, expected b
 	out, _ := convert.Convert(fetched) // without progress, the result is false
 	filled := slices.ContainsFunc(out.Batches, func(batch []byte) bool {
 		h, _ := record.ParseHeader(batch) // it was validated
-		return hasRecords(h) && h.BaseOffset < end
+		return hasRecords(h, batch) && h.BaseOffset < end
 	})
 	if filled || out.Next <= t.from {
 		return t, false
