@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -60,12 +63,17 @@ func awaitErased(t *testing.T, n *Node, progress string, nodes ...*Node) {
 	}
 }
 
-func awaitCounts(t *testing.T, n *Node, queue, want string, header ...string) {
+func queueCounts(t *testing.T, n *Node, queue string) string {
+	t.Helper()
+	var q struct{ Waiting, Locked, Delayed, Dead, Expired int }
+	call(t, n, "GET /v1/queues/"+queue, "").want(t, http.StatusOK).decode(t, &q)
+	return fmt.Sprintf("%+v", q)
+}
+
+func awaitCounts(t *testing.T, n *Node, queue, want string) {
 	t.Helper()
 	wait.UntilState(t, "the counts "+want, func() (bool, any) {
-		var q struct{ Waiting, Locked, Delayed, Dead, Expired int }
-		call(t, n, "GET /v1/queues/"+queue, "", header...).want(t, http.StatusOK).decode(t, &q)
-		got := fmt.Sprintf("%+v", q)
+		got := queueCounts(t, n, queue)
 		return got == want, got
 	})
 }
@@ -295,4 +303,129 @@ func TestFinishedErasureDoesNotWaitForLaterOnes(t *testing.T) {
 	if body := call(t, source, "GET "+first, "").body; !strings.Contains(string(body), erasureDone) {
 		t.Errorf("the first erasure is pending again: %s", body)
 	}
+}
+
+func TestErasureRemovesAWebhookAttemptThatEndsLater(t *testing.T) {
+	parallel(t)
+	e := newPushEndpoint(t).listen()
+	n := Start(t, pushAllow(e.addr), NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	pushCreate(t, n, e, "", `"timeout_ms":2000,`)
+	arrived, canceled := make(chan struct{}, 1), make(chan struct{})
+	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
+		arrived <- struct{}{}
+		select {
+		case <-canceled:
+		case <-t.Context().Done():
+		}
+		http.Error(w, body, http.StatusInternalServerError)
+	})
+	produce(t, n, "t?key=ada", "SECRET")
+	<-arrived
+	progress := requestErasure(t, n, "t/records?key=ada&purge=true")
+	awaitCounts(t, n, "q", noJobs)
+	close(canceled)
+	awaitErased(t, n, progress, n)
+	if all := attemptsOf(t, n, allAttempts); len(all) > 0 {
+		t.Errorf("the history has %+v", all)
+	}
+}
+
+// Each value names its key's life, so a job must be delivered if its life lasts, and never after that has ended.
+func TestQueueFollowsRandomErasures(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 4 << 10}))
+	create(t, n, `{"name":"t","partitions":2}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead","backoff_ms":[20],"max_deliveries":3}`, jsonType).want(t, http.StatusCreated)
+	seed := rand.Uint64()
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	var lives [5]int
+	var progress, rejected []string
+	unfinished := map[string]bool{}
+	life := func(key int) string { return fmt.Sprintf("life-%d-%d-", key, lives[key]) }
+	work := func(actions ...string) {
+		var page struct{ Records []storedJob }
+		call(t, n, "POST /v1/queues/work/receive", `{"limit":3,"wait_ms":0}`, jsonType).want(t, http.StatusOK).decode(t, &page)
+		for _, job := range page.Records {
+			if !unfinished[job.Value] {
+				t.Fatalf("%s was delivered after its end", job.Value)
+			}
+			action := actions[random.IntN(len(actions))]
+			if action == "reject" {
+				rejected = append(rejected, job.Value)
+			}
+			if action == "accept" {
+				storedAck(t, n, `{"accept":[%q]}`, job.Receipt)
+				delete(unfinished, job.Value)
+			} else {
+				storedAck(t, n, `{%q:[{"receipt":%q,"reason":%[3]q,"traceback":%[3]q}]}`, action, job.Receipt, job.Value)
+			}
+		}
+	}
+	redrive := func() { call(t, n, "POST /v1/queues/work/redrive", "").want(t, http.StatusOK) }
+	for step := range 400 {
+		switch key, choice := random.IntN(len(lives)), random.IntN(100); {
+		case choice < 50:
+			value := fmt.Sprint(life(key), step)
+			produce(t, n, fmt.Sprintf("t?key=k%d&delay=%dms", key, 1+random.IntN(2)*100), value)
+			unfinished[value] = true
+		case choice < 90:
+			work("accept", "release", "reject")
+		case choice < 92:
+			redrive()
+		case choice < 93:
+			n.Restart()
+		default:
+			progress = append(progress, requestErasure(t, n, fmt.Sprintf("t/records?key=k%d&purge=%t", key, choice > 96)))
+			maps.DeleteFunc(unfinished, func(value string, _ bool) bool { return strings.HasPrefix(value, life(key)) })
+			lives[key]++
+		}
+	}
+	wait.UntilState(t, "the jobs of the last lives", func() (bool, any) {
+		redrive()
+		work("accept")
+		return len(unfinished) == 0, slices.Sorted(maps.Keys(unfinished))
+	})
+	wait.Until(t, "the end of the log", func() bool { work("accept"); return queueCounts(t, n, "work") == noJobs })
+	letters := values(t, n, "dead", 0, "")
+	for key := range lives {
+		var page readPage
+		call(t, n, fmt.Sprint("GET /v1/topics/dead/records?from=earliest&limit=1000&key=k", key), "").want(t, http.StatusOK).decode(t, &page)
+		for _, value := range rejected {
+			if strings.HasPrefix(value, life(key)) && !slices.Contains(strings.Fields(page.values()), value) {
+				t.Errorf("the dead letter of %s is gone; the log has %q", value, letters)
+			}
+		}
+	}
+	for key := range lives { // It makes every partition purge the earlier erasures too.
+		progress = append(progress, requestErasure(t, n, fmt.Sprintf("t/records?key=k%d&purge=true", key)))
+	}
+	for _, path := range progress {
+		awaitProgress(t, n, path, erasureDone)
+	}
+	if files := filesWithText("life-", n); files != nil {
+		t.Errorf("the erasures are done, but these files have their data: %q", files)
+	}
+}
+
+// Such a letter has no key, so no erasure could find it.
+func TestKafkaLetterWithoutItsRecordHasNoWorkersText(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	_, _, err := n.Node().Queues().Configure(t.Context(), "work", func(*queue.Settings) (queue.Settings, error) {
+		s := queue.Defaults("work")
+		s.Topics, s.KafkaConfigs = []string{"t"}, map[string]string{"errors.deadletterqueue.topic.name": s.DeadLetterTopic}
+		return s, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "t?key=ada", "SECRET")
+	rejectJob(t, n, "SECRET")
+	if job := call(t, n, "GET /v1/queues/work/jobs/t/0/0", "").body; !strings.Contains(string(job), `"last_error":"SECRET-error"`) {
+		t.Errorf("the job lacks its error: %s", job)
+	}
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n)
 }
