@@ -137,8 +137,8 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 		})
 	}
 	err = calls.Wait()
-	if err != nil && len(done.Markers) > 0 {
-		err = fmt.Errorf("%w: the key may remain in another partition, so repeat the request: %v", ErrOutcomeUnknown, err)
+	if err != nil { // another partition or an earlier attempt may have a marker
+		err = fmt.Errorf("%w: the key may remain, so repeat the request: %v", ErrOutcomeUnknown, err)
 	}
 	return done, err
 }
