@@ -63,10 +63,7 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 
 // cancelErased keeps a worker from renewing a job or storing its error after its key was erased.
 func (p *ledPartition) cancelErased(acks []Ack) error {
-	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); !erases {
-		return nil
-	}
-	if err := p.refresh(); err != nil || p.erasure.swept >= p.erasure.last {
+	if err := p.refreshMarkers(); err != nil || p.erasure.swept >= p.erasure.last {
 		return err
 	}
 	for _, a := range acks {

@@ -56,9 +56,6 @@ func (p *ledPartition) writeLetters() {
 	}
 	for letters := p.state.TakeLetters(); len(letters) > 0; {
 		var group []letterAttempt
-		if p.erasure.possible {
-			_ = p.refresh() // If it misses new markers, their sweep follows these letters.
-		}
 		p.erasure.writingLetters.Lock()
 		group, letters = p.prepareLetters(letters)
 		settings := &p.queue.Settings
@@ -84,6 +81,7 @@ func (p *ledPartition) writeLetters() {
 
 // prepareLetters reads the records of the first letters.
 func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letterAttempt, rest []delivery.Letter) {
+	stale := p.refreshMarkers()
 	for size := 0; len(letters) > 0 && size < letterGroupBytes; letters = letters[1:] {
 		a := letterAttempt{Letter: letters[0]}
 		source, found, err := p.locate(a.Item)
@@ -96,7 +94,7 @@ func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letter
 		if err == nil {
 			r, err = p.decode(source)
 		}
-		if a.err = err; err != nil {
+		if a.err = cmp.Or(stale, err); a.err != nil {
 			return append(group, a), letters[1:] // the read may have been slow, and the partition is locked
 		}
 		if e := &p.erasure; e.markers.covers(r.Key, e.swept-1) {

@@ -52,6 +52,14 @@ func (m markerSets) filter(batches []byte) (out []byte) {
 	return append(out, batches...)
 }
 
+// refreshMarkers is refresh for a topic that may have markers, and otherwise does nothing.
+func (p *ledPartition) refreshMarkers() error {
+	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); !erases {
+		return nil
+	}
+	return p.refresh()
+}
+
 // loadMarkers reads the markers that were committed since its last call, and drops those that are no longer needed.
 func (p *ledPartition) loadMarkers(highWatermark int64) error {
 	e := &p.erasure

@@ -388,13 +388,12 @@ func TestQueueFollowsRandomErasures(t *testing.T) {
 		return len(unfinished) == 0, slices.Sorted(maps.Keys(unfinished))
 	})
 	wait.Until(t, "the end of the log", func() bool { work("accept"); return queueCounts(t, n, "work") == noJobs })
-	letters := values(t, n, "dead", 0, "")
 	for key := range lives {
 		var page readPage
 		call(t, n, fmt.Sprint("GET /v1/topics/dead/records?from=earliest&limit=1000&key=k", key), "").want(t, http.StatusOK).decode(t, &page)
 		for _, value := range rejected {
 			if strings.HasPrefix(value, life(key)) && !slices.Contains(strings.Fields(page.values()), value) {
-				t.Errorf("the dead letter of %s is gone; the log has %q", value, letters)
+				t.Errorf("the dead letter of %s is gone", value)
 			}
 		}
 	}
