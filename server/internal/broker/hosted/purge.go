@@ -1,8 +1,10 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/broker/keypurge"
@@ -73,7 +75,8 @@ func (l internalLog) Erase(ctx context.Context, set *record.Erasures, _ plog.Sus
 	if set.Len() == 0 {
 		return nil
 	}
-	return l.CompactBelow(ctx, set.Keys()[0].Offset)
+	last := slices.MaxFunc(set.Keys(), func(a, b record.ErasedKey) int { return cmp.Compare(a.Offset, b.Offset) })
+	return l.CompactBelow(ctx, last.Offset)
 }
 
 // Quarantined is the result of ErasedTo for a log with files that only an operator removes.
