@@ -108,7 +108,8 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	if p.format.IsBare() {
 		w.Header()["Trailer"] = []string{st.trailerName()}
 	}
-	if !p.format.IsBare() && reader.Rewound() { // before the new records, which have offsets that the client has seen
+	// Before it acts on a record, a client must know that offsets repeat, or that the history is cut.
+	if !p.format.IsBare() && (reader.Rewound() || p.Live && reader.MayBeTruncated()) {
 		st.reportGaps()
 	}
 	n, err := st.next()
@@ -130,7 +131,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	if !p.Live && err == nil && !p.Keys { // a listing must follow the keys that are overwritten meanwhile
 		err = reader.StopAtTail(r.Context())
 	}
-	if p.Live && (n == 0 || reader.MayBeTruncated()) {
+	if p.Live && n == 0 {
 		st.heartbeat() // gives the client a position to resume from
 	}
 	st.lastProgress, st.waitUntil = s.now(), s.now().Add(p.Wait)
