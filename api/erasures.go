@@ -150,14 +150,15 @@ func (s *Server) erasureJSON(t server.Topic, id string, e server.Erasure, holder
 	return out
 }
 
-// An erasure's id is its whole state, in base64url: the first bytes of the topic's id, and then as varints the purge
-// flag, the time, the number of markers, and the partition and the offset of each.
+// An erasure's id is its whole state, in base64url: the purge flag, the first bytes of the topic's id, and then as
+// varints the time, the number of markers, and the partition and the offset of each. With the flag first, no id begins
+// with a hyphen, which a command line would take for an option.
 const erasureTopicBytes = 4
 
 func erasureID(topic server.TopicID, e server.Erasure) string {
-	b := append(topic[:erasureTopicBytes:erasureTopicBytes], 0)
+	b := append([]byte{0}, topic[:erasureTopicBytes]...)
 	if e.Purge {
-		b[erasureTopicBytes] = 1
+		b[0] = 1
 	}
 	b = binary.AppendUvarint(binary.AppendVarint(b, e.Time.UnixMilli()), uint64(len(e.Markers)))
 	for _, number := range slices.Sorted(maps.Keys(e.Markers)) {
@@ -170,8 +171,9 @@ func parseErasureID(t server.Topic, id string) (e server.Erasure, ok bool) {
 	const maxMillis = 1 << 45 // JSON has no dates after the year 9999
 	b, err := base64.RawURLEncoding.DecodeString(id)
 	d := binread.New(b)
+	purge := d.Bool()
 	sameTopic := string(d.Take(erasureTopicBytes)) == string(t.ID[:erasureTopicBytes])
-	e = server.Erasure{Purge: d.Bool(), Time: time.UnixMilli(d.VarintIn(0, maxMillis)), Markers: map[int32]int64{}}
+	e = server.Erasure{Purge: purge, Time: time.UnixMilli(d.VarintIn(0, maxMillis)), Markers: map[int32]int64{}}
 	for range d.Count(2) {
 		number := int32(d.UvarintMax(uint64(t.Partitions - 1)))
 		e.Markers[number] = int64(d.UvarintMax(math.MaxInt64))
