@@ -36,9 +36,11 @@ func (c TopicEraseCmd) Run(ctx context.Context, streams Streams, api *client.Cli
 	if c.Key == "" {
 		return usagef("--key is empty: give the key whose records to erase")
 	}
-	app := client.NewApp(api, client.AppOptions{OnError: func(err error) { printWarnings(streams, err.Error()) }})
-	topic := app.Topic(c.Name).With(client.TopicOptions{KeySchema: int32(c.KeySchema)})
-	e, err := topic.Key(c.Key).Erase(ctx, client.EraseOptions{Purge: c.Purge})
+	topic, err := openTopic(ctx, streams, api, c.Name)
+	if err != nil {
+		return err
+	}
+	e, err := topic.With(client.TopicOptions{KeySchema: int32(c.KeySchema)}).Key(c.Key).Erase(ctx, client.EraseOptions{Purge: c.Purge})
 	if err != nil {
 		return err
 	}
@@ -63,12 +65,21 @@ func (TopicErasureCmd) Help() string {
 
 // Run prints the progress.
 func (c TopicErasureCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	topic := client.NewApp(api, client.AppOptions{}).Topic(c.Name)
+	topic, err := openTopic(ctx, streams, api, c.Name)
+	if err != nil {
+		return err
+	}
 	e, err := topic.Erasure(ctx, c.ID)
 	if err != nil {
 		return err
 	}
 	return showErasure(ctx, streams, topic, e, c.Wait, c.JSON())
+}
+
+// openTopic fails immediately at a wrong address, which the calls of the handle would retry for a minute.
+func openTopic(ctx context.Context, streams Streams, api *client.Client, name string) (*client.TopicHandle, error) {
+	_, err := api.Topic(ctx, name)
+	return client.NewApp(api, client.AppOptions{OnError: func(err error) { printWarnings(streams, err.Error()) }}).Topic(name), err
 }
 
 func showErasure(ctx context.Context, streams Streams, topic *client.TopicHandle, e client.Erasure, wait, asJSON bool) (err error) {

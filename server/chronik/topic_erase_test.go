@@ -2,7 +2,10 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -37,5 +40,20 @@ func TestCloseAndEraseAKey(t *testing.T) {
 	}
 	if got := must(t, "", "topic", "erasure", "t", erasure.ID); !strings.Contains(got, erasure.ID) {
 		t.Errorf("the progress: %s", got)
+	}
+}
+
+func TestEraseFailsImmediatelyWithoutANode(t *testing.T) {
+	var requests atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusBadGateway)
+	}))
+	defer proxy.Close()
+	for _, args := range []string{"topic erase t -k k", "topic erasure t id"} {
+		got := chronik(t, "", strings.Fields(args+" --server "+proxy.URL)...)
+		if n := requests.Swap(0); got.code != exitFailed || n != 1 {
+			t.Errorf("%s: got %+v after %d requests", args, got, n)
+		}
 	}
 }
