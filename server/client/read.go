@@ -77,11 +77,11 @@ func (t *TopicHandle) records(ctx context.Context, key *KeyHandle, o ReadOptions
 		}
 		if o.Tail != 0 {
 			r.query.Set("tail", strconv.FormatInt(o.Tail, 10))
-		} else if follow {
-			r.query.Set("from", "latest")
+		} else if o.From != "" || follow {
+			r.query.Set("from", cmp.Or(o.From, "latest"))
 		}
 		// A page has only the cursor after it, so the first one must not have a record before its last.
-		for name, value := range map[string]string{"from": o.From, "cursor": o.Cursor, "where": o.Where, "order": o.order, "limit": "1"} {
+		for name, value := range map[string]string{"cursor": o.Cursor, "where": o.Where, "order": o.order, "limit": "1"} {
 			if value != "" {
 				r.query.Set(name, value)
 			}

@@ -25,7 +25,7 @@ func TestClosedStream(t *testing.T) {
 	check(t, errorOf(key.Write(ctx, Message{Value: "a"})))
 	check(t, errorOf(key.WriteBatchIf(ctx, 0, Batch{Messages: []Message{{Value: "b"}, {Value: "c"}}, Close: true, TTL: time.Hour})))
 	check(t, errorOf(other.Write(ctx, Message{Value: "x", Close: true})))
-	for want, o := range map[string]ReadOptions{"abc": {From: "earliest"}, "bc": {Tail: 2}, "": {}} {
+	for want, o := range map[string]ReadOptions{"abc": {From: "earliest"}, "bc": {Tail: 2}, "c": {Tail: 1, From: "earliest"}, "": {}} {
 		o.Status = new(StreamStatus)
 		if got, err := joined(key.Follow(ctx, o)); got != want || err != nil || *o.Status != (StreamStatus{Closed: true}) {
 			t.Errorf("followed %q, want %q: %+v, %v", got, want, o.Status, err)
