@@ -99,7 +99,7 @@ func (s *site) guideChat() {
 		s.await(`document.body.innerText === "one"`)
 	}
 	write("b", `{"text":" other"}`)
-	write("a", `{"text":" two","done":true}`)
+	write("a&close=true", `{"text":" two"}`)
 	s.await(`document.body.innerText === "one two" && stream.readyState === EventSource.CLOSED`)
 	s.show("topics")
 }

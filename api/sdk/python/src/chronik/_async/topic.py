@@ -98,7 +98,8 @@ class AsyncTopic:
 
     async def erasure(self, erasure_id: str) -> types.Erasure:
         """Return the progress of KeyHandle.erase."""
-        return cast("types.Erasure", await self._transport.call(Request("GET", f"{self._path}/erasures/{segment('erasure_id', erasure_id)}")))
+        request = Request("GET", f"{self._path}/erasures/{segment('erasure_id', erasure_id)}")
+        return cast("types.Erasure", await self._transport.call(request))
 
     async def wait_for_erasure(self, erasure_id: str, *, timeout: Duration = math.inf) -> types.Erasure:
         """Return when the erased records have left all files, or raise RequestTimeoutError with what still has them.
