@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http/httputil"
+	"path/filepath"
 
 	"github.com/chroniklog/chronik/test/internal/proc"
 )
@@ -20,6 +21,8 @@ func keyReadGoals() []goal {
 		cpuGoal("keys/nats", "… the server's CPU", "chronik", "fastest", 0),
 		cpuGoal("keys/get", "CPU per GET of an old key, 10 million keys (short: 500,000) over 100,000", "old large", "old small", 3),
 		cpuGoal("keys/get", "… of an absent key", "absent large", "absent small", 3),
+		cpuGoal("keys/read", "CPU to read a key's ten records, over the earlier build", "key now", "key before", 1.05),
+		cpuGoal("keys/read", "… a page of 100 records", "page now", "page before", 1.05),
 		{id: "keys/memory", what: "peak resident memory with 10 million keys, MiB", over: "keys/memory MiB", want: 512, atMost: true, unit: "MiB"},
 		{id: "keys/memory", what: "… bytes of index per record", over: "keys/memory index per record", want: 16, atMost: true, unit: "B"},
 	}
@@ -50,6 +53,28 @@ func (b *bench) historyReader(ctx context.Context, metric string, keys int64) (c
 	}), nil
 }
 
+// readsBefore compares reads with those of an earlier build, in a topic whose keys never end.
+func (b *bench) readsBefore(ctx context.Context, before string) error {
+	const keys = 20_000
+	before, err := filepath.Abs(before)
+	if err != nil {
+		return err
+	}
+	history := func(key int64, response []byte) bool { return hasValues(response, key, historyRecords) }
+	page := func(_ int64, response []byte) bool { return bytes.Count(response, []byte{valueMarker}) == batchRecords }
+	var contenders []contender
+	for name, binary := range map[string]string{"now": b.chronik, "before": before} {
+		node, err := b.startKeySetOn(ctx, binary, "read-"+name, keySet{keys, historyRecords, indexed})
+		if err != nil {
+			return err
+		}
+		contenders = append(contenders,
+			keyReader("keys/read key "+name, node, "/records?key=order-{}", keys, history),
+			keyReader("keys/read page "+name, node, "/partitions/0/records?limit=100&offset={}", keys, page))
+	}
+	return b.inTurns(ctx, contenders...)
+}
+
 func keyReader(metric string, node *process, path string, keys int64, correct func(key int64, response []byte) bool) contender {
 	plan := loadPlan{Address: node.address, Connections: connections, Path: keyTopic + path, Modulo: int(keys)}
 	plan.Verify = func(i int64, response []byte) bool { return correct(scattered(i, keys), response) }
@@ -76,10 +101,9 @@ func hasValues(response []byte, key, versions int64) bool {
 
 // keyGets reads keys from the older half of a compacted topic, and keys that it lacks. The peak memory includes writing and indexing.
 func (b *bench) keyGets(ctx context.Context) error {
-	const limit = "--memory-limit=460MiB" // the default in a container with 512 MiB
 	var contenders []contender
 	start := func(name string, keys int64) (*process, error) {
-		node, err := b.startKeySet(ctx, "get-"+name, keySet{keys, 1, indexed + `,"cleanup.policy":"compact"`}, limit)
+		node, err := b.startKeySet(ctx, "get-"+name, keySet{keys, 1, indexed + `,"cleanup.policy":"compact"`}, smallNode)
 		if err != nil {
 			return nil, err
 		}

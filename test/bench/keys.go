@@ -21,6 +21,9 @@ const (
 	indexed  = `"chronik.key.index":"true"`
 )
 
+// smallNode is the default in a container with 512 MiB.
+const smallNode = "--memory-limit=460MiB"
+
 // runKeys runs only the keys workloads. before is the binary of an earlier build, or empty.
 func (b *bench) runKeys(ctx context.Context, nats, before string) error {
 	if b.wanted("keys/nats") {
@@ -54,6 +57,12 @@ func (b *bench) keys(ctx context.Context, before string) error {
 	for _, w := range keyWrites() {
 		add(w.id, func() error { return b.indexedWrites(ctx, w, before) })
 	}
+	if before != "" {
+		add("keys/read", func() error { return b.readsBefore(ctx, before) })
+	}
+	add("keys/erase", func() error { return b.eraseOneKey(ctx) })
+	add("keys/purge", func() error { return b.purges(ctx) })
+	add("keys/expire", func() error { return b.expiringStreams(ctx) })
 	add("keys/nats", func() error { return b.subjectHistories(ctx) })
 	return b.runWanted(ctx, servers{}, workloads)
 }
@@ -106,8 +115,12 @@ type keySet struct {
 
 // startKeySet returns a node that has stored and indexed the records.
 func (b *bench) startKeySet(ctx context.Context, name string, s keySet, flags ...string) (*process, error) {
+	return b.startKeySetOn(ctx, b.chronik, name, s, flags...)
+}
+
+func (b *bench) startKeySetOn(ctx context.Context, binary, name string, s keySet, flags ...string) (*process, error) {
 	began := time.Now()
-	node, err := b.startNode(ctx, "keys-"+name, flags...)
+	node, err := b.startBinary(ctx, binary, "keys-"+name, flags...)
 	if err == nil {
 		err = createKeyTopic(ctx, node, s.configs)
 	}

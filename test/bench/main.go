@@ -79,7 +79,7 @@ func run(ctx context.Context) error {
 	tracing := flags.Bool("tracing", false, "measure what tracing costs")
 	before := flags.String("before", "", "the binary of another release: compare what records cost both")
 	queues := flags.Bool("queues", false, "measure only filter, schedules and idle; with -before, also jobs and push on both binaries")
-	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also writes without an index on both binaries")
+	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also reads, and writes without an index, on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	standby := flags.Bool("standby", false, "compare a standby with a plain mirror")
 	cloud := flags.Bool("cloud", false, "measure three nodes with a cloud's links and disks; -before adds that binary to each row")

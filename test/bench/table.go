@@ -77,6 +77,7 @@ func goals() []goal {
 		keyReadGoals(),
 		keyIdleGoals(),
 		keyWriteGoals(),
+		keyEraseGoals(),
 		sseGoals(),
 		pollGoals(),
 		ackGoals(),
