@@ -70,6 +70,13 @@ func (s *site) keyStream() {
 	s.shot("key-erased")
 	s.show("topics/chats")
 	s.awaitText("No records to show")
+	s.press("Write a record")
+	s.fill("key", "c-7")
+	s.fill("expected", "-1")
+	s.press("Write")
+	s.awaitText("Written to partition 0", "retention.ms=-1")
+	s.shot("key-warning")
+	s.press("Close")
 	s.show("topics")
 }
 
