@@ -9,6 +9,7 @@ import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {newIdempotencyKey} from './produce.js';
+import {isCompacted} from './values.js';
 
 const recordsPath = '/v1/topics/{topic}/records';
 const progressMs = 2000;
@@ -20,11 +21,13 @@ export function EraseButton(/** @type {{topic: API.Topic, name: string}} */ {top
     <${GuardedButton} needs=${['Delete', 'Topic', topic.name]} class="danger"
       disabled=${topic.internal || Boolean(topic.configs['chronik.mirror'])}
       onClick=${() => setOpen(true)}>Erase key<//>
-    ${open && html`<${EraseKey} topic=${topic.name} name=${name} close=${() => setOpen(false)} />`}`;
+    ${open && html`<${EraseKey} topic=${topic.name} name=${name} compacted=${isCompacted(topic)}
+      close=${() => setOpen(false)} />`}`;
 }
 
 // A retry keeps the Idempotency-Key, so that it spares the records written in between.
-function EraseKey(/** @type {UI.Dialog & {topic: string, name: string}} */ {topic, name, close}) {
+function EraseKey(/** @type {UI.Dialog & {topic: string, name: string, compacted: boolean}} */
+  {topic, name, compacted, close}) {
   const [purge, setPurge] = useState(false), [attempt] = useState(newIdempotencyKey);
   const request = {vars: {topic}, query: {key: name, purge: purge || undefined}};
   const submit = async () => {
@@ -36,6 +39,8 @@ function EraseKey(/** @type {UI.Dialog & {topic: string, name: string}} */ {topi
       commands=${[['Erase the key', curl('DELETE', recordsPath, request)]]}>
       <p>This erases all records of the key in all partitions, and cancels their unfinished jobs. Reads of the whole
         topic may return them until they have left the files, by default within a day.</p>
+      ${compacted && html`<p class="notice warn">An erasure writes no tombstone, so consumers that keep a copy of the
+        values still have this key.</p>`}
       <label class="check"><input type="checkbox" name="purge" checked=${purge}
         onChange=${() => setPurge(!purge)} /> Remove them from the files now, which rewrites segments</label>
     <//>`;

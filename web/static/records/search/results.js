@@ -32,10 +32,12 @@ export function SearchResults(/** @type {UI.RecordsView} */ {topic, partition, q
     ${state === 'done' && records.length === 0 && html`<p class="empty">${noMatchText(search)}</p>`}`;
 }
 
-function KeyStatus(/** @type {ScanProgress & {topic: API.Topic, name: string}} */ {topic, name, closed, truncated}) {
+// KeyStatus offers to erase only a key that was found. Erasing the JSON of an encoded key would succeed without effect.
+function KeyStatus(/** @type {ScanProgress & {topic: API.Topic, name: string}} */
+  {topic, name, records, closed, truncated}) {
   return html`
     <div class="bar" data-key>
-      <${EraseButton} topic=${topic} name=${name} />
+      ${records.length > 0 && html`<${EraseButton} topic=${topic} name=${name} />`}
       ${closed && html`<span class="badge" data-closed>closed</span>
         <span class="muted">This key takes no more records.</span>`}
     </div>
