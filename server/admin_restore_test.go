@@ -204,3 +204,36 @@ func TestRestoredParkedJobsWaitForAgreement(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredStreamsWaitForAgreement(t *testing.T) {
+	var closing record.Builder
+	closing.AddAttributes(record.MarkStream)
+	closing.Append(1, []byte("k"), []byte("v"), nil)
+	marker := record.Erasure{Keys: make([]record.KeyDigest, 1)}
+	for _, batch := range [][]byte{closing.Build(nil), marker.Batch()} {
+		synctest.Test(t, func(t *testing.T) {
+			b, ctx := newBroker(t, nil), t.Context()
+			apply := func(cmd meta.Command) {
+				if err := b.meta.ProposeAndAwait(ctx, "set up", cmd); err != nil {
+					t.Fatal(err)
+				}
+			}
+			apply(meta.AgreeOn(byte(format.Erasures - 1)))
+			if _, err := b.BeginRestore(ctx, "id", BackupMetadata{}); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := b.RestoreTopic(ctx, BackupTopic{ID: TopicID{1}, Name: "t", Partitions: 1, Born: 1, Epochs: []int32{0}}); err != nil {
+				t.Fatal(err)
+			}
+			apply(&meta.RegisterBroker{ID: 2, Incarnation: [16]byte{3}, Directory: [16]byte{4}})
+			record.Place(batch, 0, 0)
+			if _, err := b.RestorePartition(ctx, "t", 0, batch); !errors.Is(err, ErrNodeState) {
+				t.Errorf("with a node of 0.5.0: %v", err)
+			}
+			apply(meta.AgreeOn(byte(format.Erasures)))
+			if _, err := b.RestorePartition(ctx, "t", 0, batch); err != nil {
+				t.Errorf("after the upgrade: %v", err)
+			}
+		})
+	}
+}

@@ -98,6 +98,9 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 	if names := slices.Sorted(maps.Keys(r.m.Cluster.Configs)); len(names) > 0 {
 		needs = append(needs, spaces.Need{Format: format.NodeDefaults, Contents: fmt.Sprintf("cluster-wide configs %v", names)})
 	}
+	if slices.ContainsFunc(r.m.Logs, func(l Log) bool { return l.hasStreams }) {
+		needs = append(needs, spaces.Need{Format: format.Erasures, Contents: "erased keys, or streams that close or expire"})
+	}
 	return r.require(ctx, needs...)
 }
 

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 	"github.com/chroniklog/chronik/storage/record"
@@ -218,6 +219,7 @@ func scanLog(ctx context.Context, src source, l *Log, sum io.Writer, meter *mete
 			return fmt.Errorf("%w: %s: a batch of leader epoch %d", ErrCorrupt, l.file(), h.LeaderEpoch)
 		}
 		seen.First, next = min(seen.First, h.BaseOffset), h.NextOffset()
+		seen.hasStreams = seen.hasStreams || logobject.HasStreams(b, &h)
 		seen.Records += int64(h.Count)
 		seen.Bytes += int64(len(b))
 		meter.add(0, int64(h.Count), int64(len(b)))
@@ -264,6 +266,7 @@ func (b *reader) verifyBatches(ctx context.Context, l *Log, meter *meter) (err e
 		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), b.sums)); err != nil {
 			return err
 		}
+		l.hasStreams = seen.hasStreams
 	}
 	if seen.Records != l.Records || seen.Bytes != l.Bytes {
 		return fmt.Errorf("%w: %s has %d records in %d bytes, not %d in %d", ErrCorrupt, l.file(),

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
@@ -204,7 +207,7 @@ func TestRecordsOfATrimmedMarkerLeaveTheBucket(t *testing.T) {
 	createPoint(t, n)
 	e := purgeKey(t, n, "t", "k1")
 	fillTiered(t, n, "t", 3, 5)
-	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=5", "").want(t, http.StatusOK)
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=5", "").want(t, http.StatusNoContent)
 	e.await(t, n, "backup", "restore_points")
 	createPoint(t, n)
 	e.await(t, n)
@@ -248,5 +251,91 @@ func TestTieredObjectsAreRepairedFromAPurgedLog(t *testing.T) {
 			createPoint(t, n)
 			wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(1, 6))
 		})
+	}
+}
+
+// The backups are taken before the purge, and the first records of the tiered topic are only in the store.
+func TestRestoresKeepTheEndsOfStreams(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withTiering(s)...)
+	createTiered(t, n, "t", 1)
+	skipFirstPurge(t, n, "t")
+	createSourceTopic(t, n, "plain", 1, nil)
+	skipFirstPurge(t, n, "plain")
+	for _, topic := range []string{"t", "plain"} {
+		produce(t, n, topic+"?key=ada", "SECRET")
+		requestErasure(t, n, topic+"/records?key=ada")
+		produce(t, n, topic+"?key=ada", "again")
+		produce(t, n, topic+"?key=chat&close=true", "bye")
+		produce(t, n, topic+"?key=timed&ttl=1h", "TIMED")
+	}
+	fillTiered(t, n, "t", 0, 20)
+	awaitEviction(t, n, "t")
+	createPoint(t, n)
+	dir := storedBackupOf(t, n)
+	if !inBucket(s, "SECRET") {
+		t.Fatal("the records were purged, so the test proves nothing")
+	}
+	wantStreams := func(n *Node, topics ...string) {
+		t.Helper()
+		for _, topic := range topics {
+			wantKeyValues(t, n, topic, "ada", "again")
+			wantKeyValues(t, n, topic, "timed", "TIMED")
+			wantProblem(t, call(t, n, "POST /v1/topics/"+topic+"/records?key=chat", "more"), http.StatusConflict, "stream_closed")
+		}
+	}
+	for _, topic := range []string{"t", "plain"} {
+		restoreTopic(t, n, topic+"-copy", fmt.Sprintf(`{"source":%q}`, topic))
+		wantStreams(n, topic+"-copy")
+	}
+	n.Kill()
+	for _, kind := range []string{"files", "point", "attach"} {
+		var ahead atomic.Int64
+		options := []Option{WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) })}
+		url, o := s.URL(""), backup.Options{Replication: 1, Attach: kind == "attach"}
+		if kind == "files" {
+			url = dir
+		} else if o.Attach {
+			options = append(options, withTiering(s)...)
+		}
+		restored := Start(t, options...)
+		if _, err := backup.Restore(t.Context(), checked(t, restored), url, o); err != nil {
+			t.Fatal(kind, err)
+		}
+		wantStreams(restored, "t", "plain")
+		wait.Until(t, "the purge after "+kind, func() bool { return filesWithText("SECRET", restored) == nil })
+		if filesWithText("TIMED", restored) == nil {
+			t.Fatal("the search finds nothing after ", kind)
+		}
+		ahead.Store(int64(25 * time.Hour))
+		wait.Until(t, "the expiry after "+kind, func() bool { return filesWithText("TIMED", restored) == nil })
+		wantKeyValues(t, restored, "t", "timed", "")
+		if o.Attach {
+			wait.Until(t, "the purge of the bucket", func() bool { createPoint(t, restored); return !inBucket(s, "SECRET") && !inBucket(s, "TIMED") })
+		}
+	}
+}
+
+// Release 0.5.0 would store the marker, and still return the key's records.
+func TestErasuresAreNotRestoredIntoAnOlderRelease(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withShortPoints(s)...)
+	produce(t, n, "t?key=ada", "erased")
+	requestErasure(t, n, "t/records?key=ada")
+	createPoint(t, n)
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `{"max_format_version":8,"nodes":[{"id":1}]}`)
+	}))
+	defer older.Close()
+	c, err := client.New(older.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for _, url := range []string{s.URL(""), storedBackupOf(t, n)} {
+		_, err := backup.Restore(t.Context(), c, url, backup.Options{})
+		wantFailure(t, err, "the backup has erased keys")
 	}
 }

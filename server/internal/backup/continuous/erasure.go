@@ -70,7 +70,7 @@ func (c *scheduler) readMarkers(ctx context.Context) {
 	known, byLeader := c.erasing, map[server.NodeID][]uploader.Markers{}
 	c.erasing = map[plog.ID]*erasing{}
 	for _, t := range c.replicas.Cache().All() {
-		for p := int32(0); t.Limits.Erases && p < t.Topic.Partitions; p++ {
+		for p := int32(0); t.Limits.Erases && !t.Topic.Internal && p < t.Topic.Partitions; p++ {
 			id := domain.LogID(t.Topic.ID, p)
 			e := known[id]
 			if e == nil {

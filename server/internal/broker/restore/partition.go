@@ -17,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
@@ -178,13 +179,17 @@ func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error 
 // checkRestoredBatches rejects batches that some node could not read. The replica rejects malformed ones.
 func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) error {
 	mirrored, transactional, uploads, textAllowed := false, false, false, rs.meta.Allows(format.TextHeaders)
+	streamsAllowed := rs.meta.Allows(format.Erasures)
 	for len(batches) > 0 {
 		batch, rest, err := record.Split(batches)
 		if err != nil {
 			break
 		}
 		if h, err := record.ParseHeader(batch); err == nil {
-			if !textAllowed && partition.HasTextHeader(batch, &h) { // its version includes the others
+			if !streamsAllowed && logobject.HasStreams(batch, &h) { // its version includes the others
+				return rs.checkRestoreAllowed(ctx, format.Erasures, "erased keys, or streams that close or expire")
+			}
+			if !textAllowed && partition.HasTextHeader(batch, &h) { // its version includes those below
 				return rs.checkRestoreAllowed(ctx, format.TextHeaders, "Idempotency-Keys in text headers")
 			}
 			mirrored = mirrored || h.SourceGaps()

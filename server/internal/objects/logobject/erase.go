@@ -44,6 +44,12 @@ func ClipGap(batch []byte, h *record.Header, from, to int64) []byte {
 	return batch
 }
 
+// HasStreams reports whether a batch erases keys, or closes or expires their streams. Release 0.5.0 would ignore that.
+func HasStreams(batch []byte, h *record.Header) bool {
+	_, erases, _ := record.ParseErasure(batch)
+	return erases || h.Attributes&record.MarkStream != 0
+}
+
 // KeyListRoot is the directory of key lists. A key list tells which erasures an object is affected by.
 const KeyListRoot = "keys/"
 
