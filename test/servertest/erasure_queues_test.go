@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,9 +17,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -51,12 +54,26 @@ func filesWithText(text string, nodes ...*Node) (found []string) {
 	return found
 }
 
-func awaitCounts(t *testing.T, n *Node, queue, want string, header ...string) {
+// awaitErased checks that no file of some nodes has a secret once an erasure is done.
+func awaitErased(t *testing.T, n *Node, progress string, nodes ...*Node) {
+	t.Helper()
+	awaitProgress(t, n, progress, erasureDone)
+	if files := filesWithText("SECRET", nodes...); files != nil {
+		t.Errorf("the erasure is done, but these files have its data: %q", files)
+	}
+}
+
+func queueCounts(t *testing.T, n *Node, queue string) string {
+	t.Helper()
+	var q struct{ Waiting, Locked, Delayed, Dead, Expired int }
+	call(t, n, "GET /v1/queues/"+queue, "").want(t, http.StatusOK).decode(t, &q)
+	return fmt.Sprintf("%+v", q)
+}
+
+func awaitCounts(t *testing.T, n *Node, queue, want string) {
 	t.Helper()
 	wait.UntilState(t, "the counts "+want, func() (bool, any) {
-		var q struct{ Waiting, Locked, Delayed, Dead, Expired int }
-		call(t, n, "GET /v1/queues/"+queue, "", header...).want(t, http.StatusOK).decode(t, &q)
-		got := fmt.Sprintf("%+v", q)
+		got := queueCounts(t, n, queue)
 		return got == want, got
 	})
 }
@@ -97,15 +114,12 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	progress := requestErasure(t, c.Nodes[1], "jobs/records?key=ada&purge=true")
 	wantJobs(t, n, map[string]string{"0/0": "canceled 1", "0/1": "canceled 1", "0/4": "dead 1 kept-reason"})
 	renewal := call(t, n, "POST /v1/queues/work/ack", fmt.Sprintf(`{"reject":[`+failure+`]}`, jobs["SECRET-locked"].Receipt), jsonType)
-	if !strings.Contains(string(renewal.body), "lock_expired") {
+	if !strings.Contains(string(renewal.body), `"status":"expired"`) {
 		t.Errorf("a worker still has its job: %s", renewal.body)
 	}
 	produce(t, n, "jobs?key=ada", "new-life")
 	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, wantJobValues(t, n, "new-life")["new-life"].Receipt)
-	awaitProgress(t, c.Nodes[2], progress, erasureDone)
-	if files := filesWithText("SECRET", all...); files != nil {
-		t.Errorf("the erasure is done, but these files have its data: %q", files)
-	}
+	awaitErased(t, c.Nodes[2], progress, all...)
 	awaitCounts(t, n, "work", "{Waiting:0 Locked:0 Delayed:0 Dead:2 Expired:0}")
 	wantValues(t, n, "dead", "kept-dead", "new-life")
 
@@ -116,25 +130,16 @@ func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	promoteStandby(t, standby, false)
 	wantJobs(t, standby, map[string]string{"0/0": "canceled 1", "0/4": "dead 1 kept-reason"})
 	wantValues(t, standby, "dead", "kept-dead", "new-life")
-	storedRestore(t, storedBackupOf(t, standby), Start(t, NoSync()))
-}
-
-func storedBackupOf(t *testing.T, n *Node) string {
-	t.Helper()
-	dir := t.TempDir() + "/backup"
-	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+	storedRestore(t, takeForRewind(t, standby), Start(t, NoSync()))
 }
 
 // The log still has the records here, so only the queue keeps them from their workers.
 func TestErasedJobsAreNeverDelivered(t *testing.T) {
 	parallel(t)
-	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 1}))
+	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 4 << 10}))
 	create(t, n, `{"name":"t","partitions":1}`)
 	skipFirstPurge(t, n, "t")
-	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"order_by_key":true}`, jsonType).want(t, http.StatusCreated)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"ordering":"key"}`, jsonType).want(t, http.StatusCreated)
 	call(t, n, "PUT /v1/queues/filtered", `{"topics":["t"],"where":"key == 'ada'"}`, jsonType).want(t, http.StatusCreated)
 	done := produce(t, n, "t?key=ada", "done")
 	acceptJobs(t, n, wantJobValues(t, n, "done"))
@@ -173,8 +178,9 @@ func TestErasedJobsAreNeverDelivered(t *testing.T) {
 func TestErasureRemovesWebhookAttempts(t *testing.T) {
 	parallel(t)
 	e := newPushEndpoint(t).listen()
-	n := Start(t, pushAllow(e.addr), NoSync())
+	n, standby := Start(t, pushAllow(e.addr), withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
 	create(t, n, `{"name":"t","partitions":1}`)
+	createMirror(t, standby, standbySettings(false, n)) // It has no copy of the history, so the progress must not wait for one.
 	pushCreate(t, n, e, `"backoff_ms":[3600000],`, "")
 	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
 		if strings.HasPrefix(body, "SECRET") {
@@ -185,10 +191,8 @@ func TestErasureRemovesWebhookAttempts(t *testing.T) {
 	produce(t, n, "t?key=bob", "kept")
 	produce(t, n, "t?key=ada", "SECRET")
 	awaitAttempts(t, n, 2)
-	awaitProgress(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), erasureDone)
-	if files := filesWithText("SECRET", n); files != nil {
-		t.Errorf("the erasure is done, but these files have its data: %q", files)
-	}
+	awaitStandby(t, standby)
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n, standby)
 	awaitCounts(t, n, "q", noJobs)
 	n.Restart()
 	if all := attemptsOf(t, n, allAttempts); len(all) != 1 || all[0].Response != "got kept" {
@@ -231,4 +235,196 @@ func TestDeadLettersEraseOtherRecordsOnlyWithPermission(t *testing.T) {
 	if got := ledger(); got != "" {
 		t.Errorf("with Delete, the ledger has %q", got)
 	}
+}
+
+func rejectJob(t *testing.T, n *Node, value string) {
+	t.Helper()
+	storedAck(t, n, `{"reject":[{"receipt":%q,"reason":%q,"traceback":%[2]q}]}`, wantJobValues(t, n, value)[value].Receipt, value+"-error")
+}
+
+func awaitNoFileWith(t *testing.T, text string, nodes ...*Node) {
+	t.Helper()
+	wait.UntilState(t, "files without "+text, func() (bool, any) {
+		files := filesWithText(text, nodes...)
+		return files == nil, files
+	})
+}
+
+func TestExpiredKeyLosesItsJobs(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=chat", "SECRET-dead")
+	rejectJob(t, n, "SECRET-dead")
+	produce(t, n, "t?key=bob", "kept")
+	rejectJob(t, n, "kept")
+	call(t, n, "PATCH /v1/queues/work", `{"paused":true}`, jsonType).want(t, http.StatusOK)
+	produce(t, n, "t?key=chat&ttl=1s", "SECRET-waiting")
+	awaitCounts(t, n, "work", "{Waiting:0 Locked:0 Delayed:0 Dead:1 Expired:0}")
+	awaitNoFileWith(t, "SECRET", n)
+	wantValues(t, n, "dead", "kept")
+}
+
+// As after a reset, the new state does not know which markers the old one has completed.
+func TestNewQueueStateErasesEarlierDeadLetters(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, NoSync())
+	n := c.Nodes[0]
+	for topic, replicas := range map[string][]server.NodeID{"t": {1}, "dead": {3}} {
+		if _, err := n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: topic, Assignment: [][]server.NodeID{replicas}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=ada", "SECRET")
+	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, wantJobValues(t, n, "SECRET")["SECRET"].Receipt)
+	c.Nodes[2].stop()
+	progress := requestErasure(t, n, "t/records?key=ada&purge=true")
+	awaitProgress(t, n, progress, `"kind":"queue","partition":0,"name":"work"`)
+	call(t, n, "DELETE /v1/queues/work", "").want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead","from":"latest"}`, jsonType).want(t, http.StatusCreated)
+	awaitCounts(t, n, "work", noJobs)
+	c.Nodes[2].Restart()
+	awaitErased(t, n, progress, c.Nodes...)
+}
+
+func TestFinishedErasureDoesNotWaitForLaterOnes(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "t?key=ada", "first")
+	rejectJob(t, source, "first")
+	awaitStandby(t, n)
+	first := requestErasure(t, source, "t/records?key=ada&purge=true")
+	awaitProgress(t, source, first, erasureDone)
+	produce(t, source, "t?key=bob", "SECRET")
+	rejectJob(t, source, "SECRET")
+	n.Kill()
+	awaitProgress(t, source, requestErasure(t, source, "t/records?key=bob&purge=true"), "has data about the key's jobs")
+	if body := call(t, source, "GET "+first, "").body; !strings.Contains(string(body), erasureDone) {
+		t.Errorf("the first erasure is pending again: %s", body)
+	}
+}
+
+func TestErasureRemovesAWebhookAttemptThatEndsLater(t *testing.T) {
+	parallel(t)
+	e := newPushEndpoint(t).listen()
+	n := Start(t, pushAllow(e.addr), NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	pushCreate(t, n, e, "", `"timeout_ms":2000,`)
+	arrived, canceled := make(chan struct{}, 1), make(chan struct{})
+	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
+		arrived <- struct{}{}
+		select {
+		case <-canceled:
+		case <-t.Context().Done():
+		}
+		http.Error(w, body, http.StatusInternalServerError)
+	})
+	produce(t, n, "t?key=ada", "SECRET")
+	<-arrived
+	progress := requestErasure(t, n, "t/records?key=ada&purge=true")
+	awaitCounts(t, n, "q", noJobs)
+	close(canceled)
+	awaitErased(t, n, progress, n)
+	if all := attemptsOf(t, n, allAttempts); len(all) > 0 {
+		t.Errorf("the history has %+v", all)
+	}
+}
+
+// Each value names its key's life, so a job must be delivered if its life lasts, and never after that has ended.
+func TestQueueFollowsRandomErasures(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync(), WithTuning(node.Tuning{QueueMemoryBytes: 4 << 10}))
+	create(t, n, `{"name":"t","partitions":2}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead","backoff_ms":[20],"max_deliveries":3}`, jsonType).want(t, http.StatusCreated)
+	seed := rand.Uint64()
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	var lives [5]int
+	var progress, rejected []string
+	unfinished := map[string]bool{}
+	life := func(key int) string { return fmt.Sprintf("life-%d-%d-", key, lives[key]) }
+	work := func(actions ...string) {
+		var page struct{ Records []storedJob }
+		call(t, n, "POST /v1/queues/work/receive", `{"limit":3,"wait_ms":0}`, jsonType).want(t, http.StatusOK).decode(t, &page)
+		for _, job := range page.Records {
+			if !unfinished[job.Value] {
+				t.Fatalf("%s was delivered after its end", job.Value)
+			}
+			action := actions[random.IntN(len(actions))]
+			if action == "reject" {
+				rejected = append(rejected, job.Value)
+			}
+			if action == "accept" {
+				storedAck(t, n, `{"accept":[%q]}`, job.Receipt)
+				delete(unfinished, job.Value)
+			} else {
+				storedAck(t, n, `{%q:[{"receipt":%q,"reason":%[3]q,"traceback":%[3]q}]}`, action, job.Receipt, job.Value)
+			}
+		}
+	}
+	redrive := func() { call(t, n, "POST /v1/queues/work/redrive", "").want(t, http.StatusOK) }
+	for step := range 400 {
+		switch key, choice := random.IntN(len(lives)), random.IntN(100); {
+		case choice < 50:
+			value := fmt.Sprint(life(key), step)
+			produce(t, n, fmt.Sprintf("t?key=k%d&delay=%dms", key, 1+random.IntN(2)*100), value)
+			unfinished[value] = true
+		case choice < 90:
+			work("accept", "release", "reject")
+		case choice < 92:
+			redrive()
+		case choice < 93:
+			n.Restart()
+		default:
+			progress = append(progress, requestErasure(t, n, fmt.Sprintf("t/records?key=k%d&purge=%t", key, choice > 96)))
+			maps.DeleteFunc(unfinished, func(value string, _ bool) bool { return strings.HasPrefix(value, life(key)) })
+			lives[key]++
+		}
+	}
+	wait.UntilState(t, "the jobs of the last lives", func() (bool, any) {
+		redrive()
+		work("accept")
+		return len(unfinished) == 0, slices.Sorted(maps.Keys(unfinished))
+	})
+	wait.Until(t, "the end of the log", func() bool { work("accept"); return queueCounts(t, n, "work") == noJobs })
+	for key := range lives {
+		var page readPage
+		call(t, n, fmt.Sprint("GET /v1/topics/dead/records?from=earliest&limit=1000&key=k", key), "").want(t, http.StatusOK).decode(t, &page)
+		for _, value := range rejected {
+			if strings.HasPrefix(value, life(key)) && !slices.Contains(strings.Fields(page.values()), value) {
+				t.Errorf("the dead letter of %s is gone", value)
+			}
+		}
+	}
+	for key := range lives { // It makes every partition purge the earlier erasures too.
+		progress = append(progress, requestErasure(t, n, fmt.Sprintf("t/records?key=k%d&purge=true", key)))
+	}
+	for _, path := range progress {
+		awaitProgress(t, n, path, erasureDone)
+	}
+	if files := filesWithText("life-", n); files != nil {
+		t.Errorf("the erasures are done, but these files have their data: %q", files)
+	}
+}
+
+// Such a letter has no key, so no erasure could find it.
+func TestKafkaLetterWithoutItsRecordHasNoWorkersText(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	_, _, err := n.Node().Queues().Configure(t.Context(), "work", func(*queue.Settings) (queue.Settings, error) {
+		s := queue.Defaults("work")
+		s.Topics, s.KafkaConfigs = []string{"t"}, map[string]string{"errors.deadletterqueue.topic.name": s.DeadLetterTopic}
+		return s, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "t?key=ada", "SECRET")
+	rejectJob(t, n, "SECRET")
+	if job := call(t, n, "GET /v1/queues/work/jobs/t/0/0", "").body; !strings.Contains(string(job), `"last_error":"SECRET-error"`) {
+		t.Errorf("the job lacks its error: %s", job)
+	}
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n)
 }
