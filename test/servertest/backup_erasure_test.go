@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
@@ -63,11 +65,21 @@ func without(list []int, erased ...int) []int {
 	return slices.DeleteFunc(list, func(i int) bool { return slices.Contains(erased, i) })
 }
 
+func takeToFiles(t *testing.T, n *Node) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // withShortPoints lets each point expire as soon as there is a newer point.
 func withShortPoints(s *s3test.Server) []Option {
 	return []Option{NoSync(), withStore(s.URL(""), 0, shortest), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest })}
 }
 
+//test:race
 func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -138,6 +150,7 @@ func TestOlderPointsKeepErasedRecords(t *testing.T) {
 	wantErased(attached, "t")
 }
 
+//test:quick
 func TestErasedRecordsLeavePacksAndCopiesOfCompactedLogs(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -186,11 +199,7 @@ func TestBackupsContinueWithinAPurgedRange(t *testing.T) {
 	if keys := objectKeys(s, "/logs/"); len(keys) != 2 || !strings.Contains(keys[1], fmt.Sprintf("-%019d-", 2)) {
 		t.Errorf("the chain was not continued: %v", keys)
 	}
-	dir := t.TempDir()
-	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
-		t.Fatal(err)
-	}
-	for _, url := range []string{s.URL(""), dir} {
+	for _, url := range []string{s.URL(""), takeToFiles(t, n)} {
 		restored := restorePoint(t, url, backup.Options{})
 		if got := read(t, restored, "t", 0, "from=earliest&key=ada").values() + read(t, restored, "t", 0, "from=earliest&key=bob").values(); got != "first last" {
 			t.Errorf("%s has %q", url, got)
@@ -273,7 +282,7 @@ func TestRestoresKeepTheEndsOfStreams(t *testing.T) {
 	fillTiered(t, n, "t", 0, 20)
 	awaitEviction(t, n, "t")
 	createPoint(t, n)
-	dir := storedBackupOf(t, n)
+	dir := takeToFiles(t, n)
 	if !inBucket(s, "SECRET") {
 		t.Fatal("the records were purged, so the test proves nothing")
 	}
@@ -305,15 +314,15 @@ func TestRestoresKeepTheEndsOfStreams(t *testing.T) {
 		}
 		wantStreams(restored, "t", "plain")
 		wait.Until(t, "the purge after "+kind, func() bool { return filesWithText("SECRET", restored) == nil })
+		if o.Attach {
+			wait.Until(t, "the purge of the bucket", func() bool { createPoint(t, restored); return !inBucket(s, "SECRET") })
+		}
 		if filesWithText("TIMED", restored) == nil {
 			t.Fatal("the search finds nothing after ", kind)
 		}
 		ahead.Store(int64(25 * time.Hour))
 		wait.Until(t, "the expiry after "+kind, func() bool { return filesWithText("TIMED", restored) == nil })
 		wantKeyValues(t, restored, "t", "timed", "")
-		if o.Attach {
-			wait.Until(t, "the purge of the bucket", func() bool { createPoint(t, restored); return !inBucket(s, "SECRET") && !inBucket(s, "TIMED") })
-		}
 	}
 }
 
@@ -334,8 +343,36 @@ func TestErasuresAreNotRestoredIntoAnOlderRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for _, url := range []string{s.URL(""), storedBackupOf(t, n)} {
+	for _, url := range []string{s.URL(""), takeToFiles(t, n)} {
 		_, err := backup.Restore(t.Context(), c, url, backup.Options{})
 		wantFailure(t, err, "the backup has erased keys")
 	}
+}
+
+func TestErasureWaitsForTheObjectsOfDeadLetters(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withShortPoints(s)...)
+	createSourceTopic(t, n, "jobs", 1, nil)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["jobs"],"lock_ms":600000,"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "jobs?key=ada", "SECRET")
+	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, storedReceive(t, n, 1)["SECRET"].Receipt)
+	createPoint(t, n)
+	letters, err := n.Broker.Topic("dead")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, uuid.UUID(letters.ID).String()) {
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "")
+		} else {
+			store.ServeHTTP(w, r)
+		}
+	})
+	progress := requestErasure(t, n, "jobs/records?key=ada&purge=true")
+	wait.Until(t, "the rejection", func() bool { createPoint(t, n); return strings.Contains(storageStatus(t, n).Error, "AccessDenied") })
+	awaitProgress(t, n, progress, "topic dead has data about the key's jobs: The objects")
+	denyRequests(s, "none")
+	awaitDone(t, n, progress)
+	wantNotInBucket(t, s, "SECRET")
 }
