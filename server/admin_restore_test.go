@@ -206,7 +206,7 @@ func TestRestoredParkedJobsWaitForAgreement(t *testing.T) {
 }
 
 func TestRestoredStreamsWaitForAgreement(t *testing.T) {
-	var closing record.Builder
+	closing := record.NewBuilder(record.CodecNone)
 	closing.AddAttributes(record.MarkStream)
 	closing.Append(1, []byte("k"), []byte("v"), nil)
 	marker := record.Erasure{Keys: make([]record.KeyDigest, 1)}

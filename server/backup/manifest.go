@@ -89,8 +89,6 @@ type Log struct {
 	Records     int64 `json:"records"`
 	Bytes       int64 `json:"bytes"` // of batches; 0: there is no file
 	StateBytes  int64 `json:"state_bytes"`
-
-	hasStreams bool // the verification has found a batch with logobject.HasStreams
 }
 
 // Group is what a consumer group had committed.

@@ -56,7 +56,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkSupport, r.checkExtendedPages, r.decryptSecrets,
+		r.fits, r.checkSupport, r.checkStreams, r.checkExtendedPages, r.decryptSecrets,
 		r.checkSupport, // again, because secrets such as custom headers need a format too
 		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
@@ -98,10 +98,15 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 	if names := slices.Sorted(maps.Keys(r.m.Cluster.Configs)); len(names) > 0 {
 		needs = append(needs, spaces.Need{Format: format.NodeDefaults, Contents: fmt.Sprintf("cluster-wide configs %v", names)})
 	}
-	if slices.ContainsFunc(r.m.Logs, func(l Log) bool { return l.hasStreams }) {
-		needs = append(needs, spaces.Need{Format: format.Erasures, Contents: "erased keys, or streams that close or expire"})
-	}
 	return r.require(ctx, needs...)
+}
+
+// checkStreams is checkSupport for the records.
+func (r *restoring) checkStreams(ctx context.Context) error {
+	if !r.src.hasStreams.Load() {
+		return nil
+	}
+	return r.require(ctx, spaces.Need{Format: format.Erasures, Contents: "erased keys, or streams that close or expire"})
 }
 
 func (m *Manifest) entries() []spaces.Entry {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -48,6 +49,8 @@ type reader struct {
 	strict   bool              // verify stops at the first damage
 	partial  bool              // topics were left out
 	gaps     []Gap
+
+	hasStreams atomic.Bool // verify has found a batch with logobject.HasStreams
 }
 
 func newReader(ctx context.Context, src source) *reader {
@@ -206,10 +209,10 @@ func checkNames(src source, m *Manifest, sums map[string]string) error {
 }
 
 // scanLog checks the order of a log's batches, and returns l with the First, Records and Bytes that it found.
-func scanLog(ctx context.Context, src source, l *Log, sum io.Writer, meter *meter) (Log, error) {
+func (b *reader) scanLog(ctx context.Context, l *Log, sum io.Writer, meter *meter) (Log, error) {
 	seen, next := *l, l.First
 	seen.First, seen.Records, seen.Bytes = l.Start, 0, 0
-	err := eachBatch(src, l.file(), sum, func(b []byte, h record.Header) error {
+	err := eachBatch(b, l.file(), sum, func(batch []byte, h record.Header) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -219,10 +222,12 @@ func scanLog(ctx context.Context, src source, l *Log, sum io.Writer, meter *mete
 			return fmt.Errorf("%w: %s: a batch of leader epoch %d", ErrCorrupt, l.file(), h.LeaderEpoch)
 		}
 		seen.First, next = min(seen.First, h.BaseOffset), h.NextOffset()
-		seen.hasStreams = seen.hasStreams || logobject.HasStreams(b, &h)
+		if logobject.HasStreams(batch, &h) {
+			b.hasStreams.Store(true)
+		}
 		seen.Records += int64(h.Count)
-		seen.Bytes += int64(len(b))
-		meter.add(0, int64(h.Count), int64(len(b)))
+		seen.Bytes += int64(len(batch))
+		meter.add(0, int64(h.Count), int64(len(batch)))
 		return nil
 	})
 	return seen, err
@@ -262,11 +267,10 @@ func (b *reader) verifyBatches(ctx context.Context, l *Log, meter *meter) (err e
 	var seen Log
 	if l.Bytes > 0 {
 		sum := sha256.New()
-		seen, err = scanLog(ctx, b, l, sum, meter)
+		seen, err = b.scanLog(ctx, l, sum, meter)
 		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), b.sums)); err != nil {
 			return err
 		}
-		l.hasStreams = seen.hasStreams
 	}
 	if seen.Records != l.Records || seen.Bytes != l.Bytes {
 		return fmt.Errorf("%w: %s has %d records in %d bytes, not %d in %d", ErrCorrupt, l.file(),
@@ -279,7 +283,7 @@ func (b *reader) verifyBatches(ctx context.Context, l *Log, meter *meter) (err e
 func (b *reader) measure(ctx context.Context, l *Log, meter *meter) error {
 	unknown := *l
 	unknown.First = 0
-	seen, err := scanLog(ctx, b, &unknown, io.Discard, meter)
+	seen, err := b.scanLog(ctx, &unknown, io.Discard, meter)
 	if err == nil {
 		*l = seen
 	}
