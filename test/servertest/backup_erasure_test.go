@@ -4,13 +4,18 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
@@ -60,11 +65,21 @@ func without(list []int, erased ...int) []int {
 	return slices.DeleteFunc(list, func(i int) bool { return slices.Contains(erased, i) })
 }
 
+func takeToFiles(t *testing.T, n *Node) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // withShortPoints lets each point expire as soon as there is a newer point.
 func withShortPoints(s *s3test.Server) []Option {
 	return []Option{NoSync(), withStore(s.URL(""), 0, shortest), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest })}
 }
 
+//test:race
 func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -135,6 +150,7 @@ func TestOlderPointsKeepErasedRecords(t *testing.T) {
 	wantErased(attached, "t")
 }
 
+//test:quick
 func TestErasedRecordsLeavePacksAndCopiesOfCompactedLogs(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -183,11 +199,7 @@ func TestBackupsContinueWithinAPurgedRange(t *testing.T) {
 	if keys := objectKeys(s, "/logs/"); len(keys) != 2 || !strings.Contains(keys[1], fmt.Sprintf("-%019d-", 2)) {
 		t.Errorf("the chain was not continued: %v", keys)
 	}
-	dir := t.TempDir()
-	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
-		t.Fatal(err)
-	}
-	for _, url := range []string{s.URL(""), dir} {
+	for _, url := range []string{s.URL(""), takeToFiles(t, n)} {
 		restored := restorePoint(t, url, backup.Options{})
 		if got := read(t, restored, "t", 0, "from=earliest&key=ada").values() + read(t, restored, "t", 0, "from=earliest&key=bob").values(); got != "first last" {
 			t.Errorf("%s has %q", url, got)
@@ -204,7 +216,7 @@ func TestRecordsOfATrimmedMarkerLeaveTheBucket(t *testing.T) {
 	createPoint(t, n)
 	e := purgeKey(t, n, "t", "k1")
 	fillTiered(t, n, "t", 3, 5)
-	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=5", "").want(t, http.StatusOK)
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=5", "").want(t, http.StatusNoContent)
 	e.await(t, n, "backup", "restore_points")
 	createPoint(t, n)
 	e.await(t, n)
@@ -249,4 +261,118 @@ func TestTieredObjectsAreRepairedFromAPurgedLog(t *testing.T) {
 			wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(1, 6))
 		})
 	}
+}
+
+// The backups are taken before the purge, and the first records of the tiered topic are only in the store.
+func TestRestoresKeepTheEndsOfStreams(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withTiering(s)...)
+	createTiered(t, n, "t", 1)
+	skipFirstPurge(t, n, "t")
+	createSourceTopic(t, n, "plain", 1, nil)
+	skipFirstPurge(t, n, "plain")
+	for _, topic := range []string{"t", "plain"} {
+		produce(t, n, topic+"?key=ada", "SECRET")
+		requestErasure(t, n, topic+"/records?key=ada")
+		produce(t, n, topic+"?key=ada", "again")
+		produce(t, n, topic+"?key=chat&close=true", "bye")
+		produce(t, n, topic+"?key=timed&ttl=1h", "TIMED")
+	}
+	fillTiered(t, n, "t", 0, 20)
+	awaitEviction(t, n, "t")
+	createPoint(t, n)
+	dir := takeToFiles(t, n)
+	if !inBucket(s, "SECRET") {
+		t.Fatal("the records were purged, so the test proves nothing")
+	}
+	wantStreams := func(n *Node, topics ...string) {
+		t.Helper()
+		for _, topic := range topics {
+			wantKeyValues(t, n, topic, "ada", "again")
+			wantKeyValues(t, n, topic, "timed", "TIMED")
+			wantProblem(t, call(t, n, "POST /v1/topics/"+topic+"/records?key=chat", "more"), http.StatusConflict, "stream_closed")
+		}
+	}
+	for _, topic := range []string{"t", "plain"} {
+		restoreTopic(t, n, topic+"-copy", fmt.Sprintf(`{"source":%q}`, topic))
+		wantStreams(n, topic+"-copy")
+	}
+	n.Kill()
+	for _, kind := range []string{"files", "point", "attach"} {
+		var ahead atomic.Int64
+		options := []Option{WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) })}
+		url, o := s.URL(""), backup.Options{Replication: 1, Attach: kind == "attach"}
+		if kind == "files" {
+			url = dir
+		} else if o.Attach {
+			options = append(options, withTiering(s)...)
+		}
+		restored := Start(t, options...)
+		if _, err := backup.Restore(t.Context(), checked(t, restored), url, o); err != nil {
+			t.Fatal(kind, err)
+		}
+		wantStreams(restored, "t", "plain")
+		wait.Until(t, "the purge after "+kind, func() bool { return filesWithText("SECRET", restored) == nil })
+		if o.Attach {
+			wait.Until(t, "the purge of the bucket", func() bool { createPoint(t, restored); return !inBucket(s, "SECRET") })
+		}
+		if filesWithText("TIMED", restored) == nil {
+			t.Fatal("the search finds nothing after ", kind)
+		}
+		ahead.Store(int64(25 * time.Hour))
+		wait.Until(t, "the expiry after "+kind, func() bool { return filesWithText("TIMED", restored) == nil })
+		wantKeyValues(t, restored, "t", "timed", "")
+	}
+}
+
+// Release 0.5.0 would store the marker, and still return the key's records.
+func TestErasuresAreNotRestoredIntoAnOlderRelease(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withShortPoints(s)...)
+	produce(t, n, "t?key=ada", "erased")
+	requestErasure(t, n, "t/records?key=ada")
+	createPoint(t, n)
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `{"max_format_version":8,"nodes":[{"id":1}]}`)
+	}))
+	defer older.Close()
+	c, err := client.New(older.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for _, url := range []string{s.URL(""), takeToFiles(t, n)} {
+		_, err := backup.Restore(t.Context(), c, url, backup.Options{})
+		wantFailure(t, err, "the backup has erased keys")
+	}
+}
+
+func TestErasureWaitsForTheObjectsOfDeadLetters(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withShortPoints(s)...)
+	createSourceTopic(t, n, "jobs", 1, nil)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["jobs"],"lock_ms":600000,"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "jobs?key=ada", "SECRET")
+	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, storedReceive(t, n, 1)["SECRET"].Receipt)
+	createPoint(t, n)
+	letters, err := n.Broker.Topic("dead")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, uuid.UUID(letters.ID).String()) {
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "")
+		} else {
+			store.ServeHTTP(w, r)
+		}
+	})
+	progress := requestErasure(t, n, "jobs/records?key=ada&purge=true")
+	wait.Until(t, "the rejection", func() bool { createPoint(t, n); return strings.Contains(storageStatus(t, n).Error, "AccessDenied") })
+	awaitProgress(t, n, progress, "topic dead has data about the key's jobs: The objects")
+	denyRequests(s, "none")
+	awaitDone(t, n, progress)
+	wantNotInBucket(t, s, "SECRET")
 }
