@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
@@ -78,6 +79,8 @@ func TestOlderMirrorCannotFetchErasures(t *testing.T) {
 	}
 }
 
+//test:quick
+//test:race
 func TestErasureWaitsForAStandby(t *testing.T) {
 	source, n := startStandby(t)
 	id := n.Broker.Cluster().ClusterID
@@ -103,7 +106,8 @@ func TestErasureWaitsForAStandby(t *testing.T) {
 }
 
 func TestErasureAfterAFailoverReachesTheFormerSource(t *testing.T) {
-	old, n := startStandby(t)
+	// Maintenance removes the files of the deleted topic with the uncopied records.
+	old, n := startStandby(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest }))
 	createSourceTopic(t, old, "lost", 1, nil)
 	produce(t, old, "t?key=ada", "SECRET-copied")
 	produce(t, old, "lost?key=bob", "copied")
