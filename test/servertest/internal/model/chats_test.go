@@ -301,6 +301,7 @@ func (r *run) verifyPurge() {
 	if !r.uses("erase") {
 		return
 	}
+	type holder struct{ Kind, Detail string }
 	w, points := r.newWorker("purge", 0), false
 	for purged := map[int32]bool{}; len(purged) < chatPartitions; {
 		c := w.newChat()
@@ -310,18 +311,20 @@ func (r *run) verifyPurge() {
 		purged[partitionOf(c.key, chatPartitions)] = true
 		var erasure struct {
 			URL       string
-			Remaining []struct{ Kind, Detail string }
+			Remaining []holder
 		}
 		r.await(c.key+" is erased", func() error { return w.eraseChat(c, true).decode(&erasure) })
 		r.await("the erased records have left the files", func() error {
 			if err := r.cluster.get(w.anyNode(), erasure.URL, &erasure); err != nil {
 				return err
 			}
-			for _, holder := range erasure.Remaining {
-				if holder.Kind != "restore_points" && (holder.Kind != "standby" || r.standby != nil && !r.standby.plan.throttled && !r.standby.plan.forced) {
+			// A restore point keeps the tiered objects too, and a standby may be slow or already promoted.
+			points = points || slices.ContainsFunc(erasure.Remaining, func(h holder) bool { return h.Kind == "restore_points" })
+			standbyLags := r.standby != nil && (r.standby.plan.throttled || r.standby.plan.forced)
+			for _, h := range erasure.Remaining {
+				if h.Kind == "replica" || h.Kind == "standby" && !standbyLags || h.Kind != "standby" && !points {
 					return fmt.Errorf("%+v", erasure.Remaining)
 				}
-				points = true
 			}
 			return nil
 		})
