@@ -119,7 +119,6 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 		return done, err
 	}
 	var mu sync.Mutex
-	unknown := false // an attempt may have written a marker
 	var calls errgroup.Group
 	calls.SetLimit(maxErasureCalls)
 	for _, part := range e.Partitions {
@@ -133,13 +132,12 @@ func (b *Broker) erase(ctx context.Context, topic string, request forward.Erasur
 				if err == nil && offset != partition.NoOffset {
 					done.Markers[part.Number] = offset
 				}
-				unknown = unknown || errors.Is(err, ErrOutcomeUnknown)
 				return err
 			})
 		})
 	}
 	err = calls.Wait()
-	if err != nil && (unknown || len(done.Markers) > 0) {
+	if err != nil { // another partition or an earlier attempt may have a marker
 		err = fmt.Errorf("%w: the key may remain, so repeat the request: %v", ErrOutcomeUnknown, err)
 	}
 	return done, err
@@ -223,6 +221,8 @@ func (b *Broker) purgeState(ctx context.Context, e *hosted.TopicEntry, p int32, 
 	switch {
 	case err != nil:
 		return "the node is offline, and removes any such records when it returns; if it never will, destroy its disk and remove it from the cluster"
+	case erasedTo == hosted.Quarantined:
+		return "the node has damaged files of this partition in logs/quarantine; delete them once you no longer need them"
 	case erasedTo <= marker:
 		return "the replica has yet to rewrite its files"
 	}

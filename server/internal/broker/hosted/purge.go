@@ -1,8 +1,10 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/broker/keypurge"
@@ -70,11 +72,21 @@ type internalLog struct{ *plog.Log }
 
 // Erase implements keypurge.Log.
 func (l internalLog) Erase(ctx context.Context, set *record.Erasures, _ plog.Suspects) error {
-	return l.CompactBelow(ctx, set.Keys()[0].Offset)
+	if set.Len() == 0 {
+		return nil
+	}
+	last := slices.MaxFunc(set.Keys(), func(a, b record.ErasedKey) int { return cmp.Compare(a.Offset, b.Offset) })
+	return l.CompactBelow(ctx, last.Offset)
 }
+
+// Quarantined is the result of ErasedTo for a log with files that only an operator removes.
+const Quarantined = -1
 
 // ErasedTo returns the offset below which no file of this node has records that a marker of a log covers.
 func (h *Replicas) ErasedTo(id plog.ID) int64 {
+	if names, _ := h.store.Quarantined(id); len(names) > 0 {
+		return Quarantined
+	}
 	if log, ok := h.store.Log(id); ok {
 		return log.ErasedOffset()
 	}
