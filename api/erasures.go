@@ -17,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
@@ -95,10 +96,28 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 		holders = append(holders, server.Holder{Kind: "replica", Partition: &number, Detail: "the replicas have yet to rewrite their files"})
 	}
 	out := s.erasureJSON(t, id, erasure, holders)
+	out.Warnings = s.keySchemaWarning(t.Name+"-key", q.encoding.Key != 0)
 	if limits.Compacted {
-		out.Warnings = []string{"an erasure writes no tombstone, so consumers that keep a copy of the values still have this key"}
+		out.Warnings = append(out.Warnings, "an erasure writes no tombstone, so consumers that keep a copy of the values still have this key")
 	}
 	return response.WriteJSONStatus(w, http.StatusAccepted, out.URL, out)
+}
+
+// keySchemaWarning reports that the topic may have other encodings of an erased key.
+func (s *Server) keySchemaWarning(subject string, encoded bool) []string {
+	versions := 0
+	if s.schemas != nil {
+		_ = s.schemas.View(func(c *schema.Catalog) error { // It fails only without such a subject.
+			all, err := c.Versions(subject, true)
+			versions = len(all)
+			return err
+		})
+	}
+	if versions == 0 || versions == 1 && encoded {
+		return nil
+	}
+	return []string{fmt.Sprintf("each version of subject %s encodes a key differently, and only one form is erased; "+
+		"repeat the request with the %s of every version that has written the key", subject, write.KeySchemaParam)}
 }
 
 // describeErasure names the places that may still have the records of an erasure.

@@ -118,6 +118,7 @@ func TestSchemaWriteKeys(t *testing.T) {
 	}
 	call(t, n, "PUT /v1/topics/t/keys/a?key_schema=1", "1").wantInvalidSchema(t, "key", "double quotes")
 	call(t, n, "PUT /v1/topics/t/keys/a", "1").wantInvalidSchema(t, "key", "key_schema=latest")
+	wantText(t, call(t, n, "DELETE /v1/topics/t/records?key=b", ""), http.StatusAccepted, "subject t-key")
 	call(t, n, "DELETE /v1/topics/t/keys/a", "").wantInvalidSchema(t, "key", "no schema id")
 	call(t, n, "DELETE"+path, "").want(t, http.StatusNoContent)
 	call(t, n, "GET"+path, "").want(t, http.StatusNotFound)
