@@ -6784,8 +6784,8 @@ components:
     MayBeTruncated:
       type: boolean
       description: >-
-        Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the
-        first records.
+        Present in a read of a key's history from its beginning, if retention, a trim, compaction or expiry may have removed
+        a part of it. A later page has it if the key was erased since the previous page.
     Erasure:
       type: object
       required: [id, url, topic, state, requested_at, due_at, remaining]

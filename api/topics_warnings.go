@@ -28,7 +28,7 @@ func (s *Server) creationWarnings(t server.Topic) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("topic %s has one replica although the cluster has %d nodes, so the loss of one disk "+
 			"loses acknowledged records; without replication_factor, it would get the cluster's default", t.Name, nodes))
 	}
-	return slices.Concat(warnings, cappedWarnings(t, t.Configs), chosenMinInsyncWarning(t, int(t.ReplicationFactor)))
+	return slices.Concat(warnings, keyTTLWarning(t.Name, &values), cappedWarnings(t, t.Configs), chosenMinInsyncWarning(t, int(t.ReplicationFactor)))
 }
 
 // cappedWarnings names the configs that declare more than a topic provides. Kafka accepts those values too.
@@ -49,6 +49,14 @@ func cappedWarnings(t server.Topic, configs map[string]string) (warnings []strin
 	return warnings
 }
 
+// keyTTLWarning reports that retention ends before idle keys expire.
+func keyTTLWarning(topic string, values *topicconfig.Values) []string {
+	if values.Retention < 0 || values.KeyTTL <= values.Retention {
+		return nil
+	}
+	return []string{retentionText(topic, values.Retention) + ", which is less than chronik.key.ttl.ms; to keep whole histories, set retention.ms=-1"}
+}
+
 func retentionText(topic string, retention time.Duration) string {
 	return fmt.Sprintf("with retention.ms=%d, topic %s keeps records for %s", retention.Milliseconds(), topic, spanText(retention))
 }
@@ -66,6 +74,18 @@ func (s *Server) configWarnings(ctx context.Context, who *auth.Identity, t serve
 	}
 	if lowered(before.RetentionBytes, after.RetentionBytes) {
 		warnings = append(warnings, s.sizeWarning(ctx, who, t, after.RetentionBytes)...)
+	}
+	if after.KeyTTL != before.KeyTTL {
+		warnings = append(warnings, keyTTLWarning(t.Name, &after)...)
+	}
+	moves := before.Partitioner != after.Partitioner && t.Partitions > 1
+	var limits server.TopicLimits
+	if s.authz.MayDescribe(who, auth.Topic, t.Name) {
+		limits = s.broker.TopicLimits(t)
+	}
+	if limits.KeysMoved && before.KeyTTL == 0 && after.KeyTTL > 0 || moves && (limits.Ends || after.KeyTTL > 0) {
+		warnings = append(warnings, fmt.Sprintf("in topic %s, a key that moves or has moved to another partition has two streams: "+
+			"its earlier records expire although the key is in use, and a closed key is open again", t.Name))
 	}
 	if after.ExpiresKeysSooner(&before) {
 		if older := s.measureRecords(ctx, who, t.Name, s.now().UnixMilli()-after.KeyTTL.Milliseconds()).older; older.possible() {
@@ -88,7 +108,7 @@ func (s *Server) configWarnings(ctx context.Context, who *auth.Identity, t serve
 	if before.Tiering.Enabled && !after.Tiering.Enabled {
 		warnings = append(warnings, s.untieringWarning(ctx, who, t.Name)...)
 	}
-	if before.Partitioner != after.Partitioner && t.Partitions > 1 {
+	if moves {
 		warnings = append(warnings, s.movedKeyWarnings(ctx, who, t.Name, "another partitioner", after.Compact)...)
 	}
 	set := map[string]string{}

@@ -34,7 +34,31 @@ var errStreamsNotUpgraded = fmt.Errorf("closing, expiring and erasing a key's hi
 // AllowStreams must succeed before a batch with record.MarkStream is written. For a topic that does not exist yet,
 // it only checks that all nodes support that.
 func (b *Broker) AllowStreams(ctx context.Context, id TopicID) error {
+	if e := b.cache.TopicByID(id); e != nil && !e.Limits.Ends {
+		if err := b.awaitKeyIndexes(ctx, e); err != nil {
+			return err
+		}
+	}
 	return b.requireKeyUses(ctx, id, topicmeta.KeysErased, topicmeta.KeysEnd)
+}
+
+// awaitKeyIndexes returns once the leaders can look up any key. Otherwise all writes to a large topic would wait for that.
+func (b *Broker) awaitKeyIndexes(ctx context.Context, e *hosted.TopicEntry) error {
+	if err := b.requireKeyUses(ctx, e.Topic.ID, topicmeta.KeysErased); err != nil {
+		return err
+	}
+	var calls errgroup.Group
+	calls.SetLimit(maxErasureCalls)
+	for _, part := range e.Partitions {
+		if part.State().Leader == 0 {
+			continue
+		}
+		calls.Go(func() error { // the search for an absent key reaches the start of the log
+			_, err := b.KeyStream(ctx, e.Topic.Name, part.Number, e.Topic.ID[:], MaxOffset)
+			return err
+		})
+	}
+	return calls.Wait()
 }
 
 // requireKeyUses returns once every live node knows the uses, so that none reads an erased record or appends to a closed stream.
@@ -170,12 +194,12 @@ func (b *Broker) ErasureHolders(ctx context.Context, t Topic, erasure Erasure) (
 	var calls errgroup.Group
 	calls.SetLimit(maxErasureCalls)
 	for _, number := range slices.Sorted(maps.Keys(erasure.Markers)) {
-		e, part, err := b.cache.PartitionByID(domain.LogID(t.ID, number))
+		e, _, err := b.cache.PartitionByID(domain.LogID(t.ID, number))
 		if err != nil {
 			_ = calls.Wait()
 			return nil, err
 		}
-		for _, node := range b.nodesWithLog(part) {
+		for _, node := range b.meta.Registered() { // a replica may have moved away from a node that still has its files
 			h := &Holder{Kind: domain.HolderReplica, Partition: &number, Node: node}
 			all = append(all, h)
 			calls.Go(func() error {
@@ -192,17 +216,6 @@ func (b *Broker) ErasureHolders(ctx context.Context, t Topic, erasure Erasure) (
 		}
 	}
 	return holders, nil
-}
-
-// nodesWithLog includes all offline nodes, because a replica may have moved away from a node that still has its files.
-func (b *Broker) nodesWithLog(part *hosted.PartitionEntry) []NodeID {
-	nodes := slices.Clone(part.State().Replicas)
-	for _, id := range b.meta.Registered() {
-		if b.meta.Fenced(id) && !slices.Contains(nodes, id) {
-			nodes = append(nodes, id)
-		}
-	}
-	return nodes
 }
 
 // purgeState says why a node may still have the records of a marker, or is empty.

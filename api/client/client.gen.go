@@ -2508,7 +2508,7 @@ type Login struct {
 	Token *string `json:"token,omitempty"`
 }
 
-// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim, compaction or expiry may have removed a part of it. A later page has it if the key was erased since the previous page.
 type MayBeTruncated = bool
 
 // Mirror defines model for Mirror.
@@ -3935,7 +3935,7 @@ type RecordPage struct {
 	LastStableOffset *Offset `json:"last_stable_offset,omitempty"`
 	LogStartOffset   Offset  `json:"log_start_offset"`
 
-	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim, compaction or expiry may have removed a part of it. A later page has it if the key was erased since the previous page.
 	MayBeTruncated *MayBeTruncated `json:"may_be_truncated,omitempty"`
 
 	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.
@@ -4734,7 +4734,7 @@ type TopicPage struct {
 	// Cursor Pass as `cursor` to continue the read.
 	Cursor string `json:"cursor"`
 
-	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records.
+	// MayBeTruncated Present in a read of a key's history from its beginning, if retention, a trim, compaction or expiry may have removed a part of it. A later page has it if the key was erased since the previous page.
 	MayBeTruncated *MayBeTruncated `json:"may_be_truncated,omitempty"`
 
 	// Missed Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty.

@@ -113,9 +113,15 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	// The nodes merge the partitions of a decoded read, but accept an offset only for a single one.
 	merged := c.searches() || c.Decode && start.offset == nil
 	if c.Group == "" && (!merged || c.Partition >= 0) { // other reads have a cursor, which identifies the topics
-		if topics, err = c.describeTopics(ctx, api, patience); err != nil {
+		topics, err = c.describeTopics(ctx, api, patience)
+	} else if c.Group == "" && c.Follow { // retries begin after a first complete response, which a stream never is
+		err = patience.Do(ctx, func(context.Context) error {
+			_, err := api.Topic(ctx, c.Topics[0])
 			return err
-		}
+		})
+	}
+	if err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

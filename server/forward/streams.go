@@ -38,10 +38,11 @@ var (
 				e.i64(s.Start)
 				e.i64(s.Last)
 				e.bool(s.Closed)
+				e.bool(s.Expires)
 				e.i64(s.HighWatermark)
 			},
 			func(d *decoder) partition.KeyStream {
-				return partition.KeyStream{Start: d.Varint(), Last: d.Varint(), Closed: d.Bool(), HighWatermark: d.Varint()}
+				return partition.KeyStream{Start: d.Varint(), Last: d.Varint(), Closed: d.Bool(), Expires: d.Bool(), HighWatermark: d.Varint()}
 			},
 		},
 		onLocal(func(ctx context.Context, s Streams, id plog.ID, k Keys) (partition.KeyStream, error) {

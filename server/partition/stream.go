@@ -15,10 +15,10 @@ const ClosedHeader = "chronik-closed"
 
 // KeyStream is the committed state of a key's stream in one partition.
 type KeyStream struct {
-	Start         int64 // the key's records below this offset are erased
-	Last          int64 // the offset of its last record, or NoOffset
-	Closed        bool
-	HighWatermark int64 // of the lookup
+	Start           int64 // the key's records below this offset are erased
+	Last            int64 // the offset of its last record, or NoOffset
+	Closed, Expires bool
+	HighWatermark   int64 // of the lookup
 }
 
 // StreamHeaders returns a copy of the headers of a record for a batch with record.MarkStream. It omits those that
@@ -38,8 +38,8 @@ func closes(h *record.Header, r *record.Record) bool {
 	return ofStream(h) && slices.ContainsFunc(r.Headers, func(h record.HeaderKV) bool { return h.Key == ClosedHeader })
 }
 
-// StreamExpiry returns when the history that ends with a record is erased. late is plog.Log.LateArrival.
-func (c Config) StreamExpiry(last *LastRecord, late func(from, to int64) int64) int64 {
+// StreamExpiry returns when the history that ends with a record is erased. late is plog.Log.LateArrivalOf.
+func (c Config) StreamExpiry(last *LastRecord, late func(offset int64) int64) int64 {
 	switch ttl := c.KeyTTL.Milliseconds(); {
 	case last.Offset == NoOffset, c.Compact:
 		return Never
@@ -49,7 +49,7 @@ func (c Config) StreamExpiry(last *LastRecord, late func(from, to int64) int64) 
 		return Never
 	default:
 		since := last.Timestamp
-		if arrived := late(last.Offset, last.Offset+1); since < arrived-ttl/2 { // a backfill must not expire while it is written
+		if arrived := late(last.Offset); since < arrived-ttl/2 { // a backfill must not expire while it is written
 			since = arrived
 		}
 		return since + min(ttl, Never-max(since, 0))
@@ -68,6 +68,35 @@ func CheckOpen(last *LastRecord) Verdict {
 		return reject(&StreamClosedError{Offset: last.Offset}, last.Offset+1)
 	}
 	return Verdict{}
+}
+
+// RejectKeys gives the new records of an upload's batch the rejections of their keys. accepted comes from CheckBatch.
+func (s *State) RejectKeys(a *BatchAppend, accepted Verdict, rejections map[string]Verdict, maxDecompressed int) Verdict {
+	v, spans := Verdict{Cites: accepted.Cites}, []LineSpan{{Count: a.Header.Count}}
+	if accepted.Answer.Lines != nil {
+		spans = accepted.Answer.Lines.Spans
+	}
+	var reader record.Reader
+	var rec record.Record
+	_, err := reader.Reset(a.Batch, maxDecompressed)
+	results, next := new(LineResults), s.end
+	for _, span := range spans {
+		for i := int32(0); i < span.Count && err == nil && reader.Next(&rec); i++ {
+			sp := span
+			sp.Index, sp.Offset = span.Index+i, span.Offset+int64(i)
+			if rejection, ok := rejections[string(rec.Key)]; sp.isNew() && ok && rec.Key != nil {
+				sp, v.Cites = LineSpan{Index: sp.Index, Err: rejection.Err}, max(v.Cites, rejection.Cites)
+			} else if sp.isNew() {
+				sp.Offset = next
+				next++
+			}
+			results.add(sp)
+		}
+	}
+	if err := cmp.Or(err, reader.Err()); err != nil {
+		return reject(err, 0)
+	}
+	return s.answerLines(v, results, next)
 }
 
 // CheckErasure decides whether an erasure marker may be appended. A fence token does not prevent that.

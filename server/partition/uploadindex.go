@@ -267,9 +267,15 @@ func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 			return reject(err, 0), true
 		}
 	}
-	v.Duplicate, v.Cites = next == s.end, max(v.Cites, failed.Cites)
+	v.Cites = max(v.Cites, failed.Cites)
+	return s.answerLines(v, results, next), true
+}
+
+// answerLines completes the verdict of a batch whose new records end at the offset next.
+func (s *State) answerLines(v Verdict, results *LineResults, next int64) Verdict {
+	v.Duplicate = next == s.end
 	v.Answer = Appended{Timestamp: -1, Duplicate: v.Duplicate, LeaderEpoch: s.leaderEpoch, LogStart: s.logStart, Lines: results}
-	return v, true
+	return v
 }
 
 // span returns the result for a retry of the line. index is its position in the retried batch.

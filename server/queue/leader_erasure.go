@@ -44,7 +44,7 @@ type erasure struct {
 	inFlight          bool // a locked job was canceled
 
 	running              bool
-	nextSweep, nextPurge time.Time
+	nextSweep, lastPurge time.Time
 	failure              error
 	writingLetters       sync.Mutex // held from the reading of records until their letters are appended
 }
@@ -69,7 +69,7 @@ func (p *ledPartition) followErasures() {
 	}
 	now := time.Now()
 	sweeps := e.swept < e.last || e.settled < e.settling && now.After(e.settleAt)
-	purges := e.settled > p.state.Erased() && (e.purge || now.After(e.nextPurge))
+	purges := e.settled > p.state.Erased() && (e.purge || now.Sub(e.lastPurge) > p.eraseLag()/purgesPerLag)
 	if now.Before(e.nextSweep) && (e.failure != nil || !e.purge && !purges) || !sweeps && !purges {
 		return
 	}
@@ -226,12 +226,20 @@ func (p *ledPartition) purgeErased() error {
 	for _, name := range purgedTopics(letters) {
 		t, err := p.l.o.Cluster.Topic(name)
 		limits := p.l.o.Cluster.TopicLimits(t)
-		if err != nil || name == letters && !limits.Erases {
+		if err != nil {
 			continue
 		}
 		for i := range t.Partitions {
 			if name == staterecord.Topic && i != p.session.Partition(t.Partitions) {
 				continue
+			}
+			if name == letters && !limits.Erases { // No sweep has found a letter, but the files may have trimmed letters.
+				offsets, err := p.l.o.Cluster.Offsets(ctx, name, i)
+				if err != nil {
+					return fmt.Errorf("purge %s/%d: %w", name, i, err)
+				} else if offsets.LogStart == 0 {
+					continue
+				}
 			}
 			// Unless that would be too late, the topic shares one pass between the purges of all queues.
 			_, err := p.l.o.Erasure.Erase(ctx, name, i, []record.KeyDigest{purgeKey(p.queueID, p.id, to)}, urgent || p.eraseLag() < limits.EraseLag)
@@ -247,7 +255,7 @@ func (p *ledPartition) purgeErased() error {
 	p.keepOutcomes()
 	p.state.SetErased(to)
 	p.currentRound() // A queue with a filter would otherwise postpone the write.
-	e.purge, e.nextPurge = e.purge && to < e.last, time.Now().Add(p.eraseLag()/purgesPerLag)
+	e.purge, e.lastPurge = e.purge && to < e.last, time.Now()
 	return nil
 }
 

@@ -53,9 +53,16 @@ func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.E
 			} else if response.Failure != "" {
 				detail += ": " + response.Failure
 			}
-			if err != nil || response.Count <= e.Markers[i] {
-				holders = append(holders, server.Holder{Kind: domain.HolderQueue, Name: q.Name, Partition: &i, Detail: detail})
+			if err == nil && response.Count > e.Markers[i] {
+				continue
 			}
+			if offsets, err := s.o.Cluster.Offsets(ctx, t.Name, i); err == nil && offsets.LogStart > e.Markers[i] {
+				if q.CreatedAt.After(e.Time) {
+					continue
+				}
+				detail += "; retention or a trim has removed the marker, so erase the key again if this lasts"
+			}
+			holders = append(holders, server.Holder{Kind: domain.HolderQueue, Name: q.Name, Partition: &i, Detail: detail})
 		}
 	}
 	if len(holders) > 0 || len(letters) == 0 {
@@ -87,6 +94,9 @@ func (s *Service) purgeHolders(ctx context.Context, name string, keys []record.K
 	var holders []server.Holder
 	if err == nil && len(e.Markers) > 0 {
 		holders, err = s.o.Erasure.Holders(ctx, t, e)
+		if err == nil && len(holders) == 0 && !t.Internal { // Queues can read dead letters, but not in a cycle.
+			holders, err = s.ErasureHolders(ctx, t, e)
+		}
 	}
 	if err != nil {
 		holders = []server.Holder{{Kind: domain.HolderQueue, Detail: err.Error()}}

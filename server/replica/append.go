@@ -190,7 +190,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, lookup *keyLook
 	}
 	v := r.st.CheckBatch(now.earliest, a)
 	if !v.Final() && !a.Unchecked && r.st.Config().Ends {
-		v = checkOpen(lookup, v)
+		v = r.checkOpen(a, lookup, v)
 	}
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)

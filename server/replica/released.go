@@ -37,7 +37,7 @@ type (
 	}
 	eraser interface {
 		ErasedOffset() int64
-		LateArrival(from, to int64) int64
+		LateArrivalOf(offset int64) int64
 	}
 	overlapper  interface{ OverlapsCycles() bool }
 	exhaustible interface{ DiskExhausted() bool }
@@ -88,7 +88,7 @@ func (fallbackLog) ExpectBacklog(int64)                         {}
 func (fallbackLog) LiveSyncTime() time.Duration                 { return 0 }
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
 func (fallbackLog) ErasedOffset() int64                         { return 0 }
-func (fallbackLog) LateArrival(int64, int64) int64              { return 0 }
+func (fallbackLog) LateArrivalOf(int64) int64                   { return 0 }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
 
 func (fallbackLog) ReadPart([]byte, int64, int, bool) []byte { return nil }

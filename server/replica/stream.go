@@ -44,7 +44,7 @@ func (r *Replica) tryKeyStream(ctx context.Context, key []byte, from int64) (s p
 			return s, err
 		}
 	}
-	s = partition.KeyStream{Last: last.Offset, Closed: last.Closed, HighWatermark: end}
+	s = partition.KeyStream{Last: last.Offset, Closed: last.Closed, Expires: r.StreamExpiry(last) != partition.Never, HighWatermark: end}
 	if cfg.Erases && !r.opts.Mutation.NoErasures {
 		found, err = r.keyIndex().LastErasures(ctx, keyindex.LastQuery{Keys: keys, From: from, To: end})
 		s.Start = found[0].Offset + 1
@@ -62,7 +62,7 @@ func notUnknown(err error) error {
 
 // StreamExpiry returns when the history that ends with a record is erased, or partition.Never.
 func (r *Replica) StreamExpiry(last *partition.LastRecord) int64 {
-	return r.Config().StreamExpiry(last, r.log.LateArrival)
+	return r.Config().StreamExpiry(last, r.log.LateArrivalOf)
 }
 
 // ExpireStreams stages erasure markers for those of some distinct keys that have expired. It does not wait for the
@@ -100,25 +100,34 @@ func (r *Replica) settleKeys(l *keyLookup) (p *Pending, err error) {
 	var expired []record.KeyDigest
 	now := r.clusterTime()
 	for i := range l.last {
-		if last := &l.last[i]; cfg.StreamExpiry(last, r.log.LateArrival) <= now && !r.st.InOpenTransaction(last) {
+		if last := &l.last[i]; cfg.StreamExpiry(last, r.log.LateArrivalOf) <= now && !r.st.InOpenTransaction(last) {
 			expired, *last = append(expired, record.DigestOf(l.keys[i])), partition.NoRecord()
 		}
 	}
 	return r.stageErasures(expired, false)
 }
 
-// checkOpen rejects a batch that has the key of a closed stream, and otherwise returns accepted.
-func checkOpen(l *keyLookup, accepted partition.Verdict) partition.Verdict {
+// checkOpen rejects the records of closed streams, and otherwise returns accepted. Only an upload has a result for
+// each record, so any other batch fails as a whole. The caller holds mu.
+func (r *Replica) checkOpen(a *partition.BatchAppend, l *keyLookup, accepted partition.Verdict) partition.Verdict {
 	if l == nil {
 		return partition.Verdict{NeedKey: true}
 	}
+	closed := map[string]partition.Verdict{}
 	for i := range l.last {
-		if v := partition.CheckOpen(&l.last[i]); v.Final() {
+		switch v := partition.CheckOpen(&l.last[i]); {
+		case !v.Final():
+		case a.Upload == nil || a.Cond.ExpectOffset != partition.NoOffset:
 			v.Err = fmt.Errorf("no record of this batch is stored, because it has the key %.100q: %w", l.keys[i], v.Err)
 			return v
+		default:
+			closed[string(l.keys[i])] = v
 		}
 	}
-	return accepted
+	if len(closed) == 0 {
+		return accepted
+	}
+	return r.st.RejectKeys(a, accepted, closed, r.opts.MaxDecompressed)
 }
 
 // distinctKeys returns copies of the keys in a batch.

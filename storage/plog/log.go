@@ -62,6 +62,7 @@ type Log struct {
 	streamFailed bool   // a Stream failed, so all further reads go through Read
 	cleaned      int64  // the log is compacted below this offset
 	erased       int64  // see ErasedOffset
+	late         []lateRange
 	rewrites     uint64 // number of segments that compaction has replaced
 	sparedSeg    uint64 // file number of a segment whose tombstones are kept only because they end the log
 	replayedFrom int64  // Open replayed the batches from this offset on from the journal
@@ -171,6 +172,7 @@ func (l *Log) push(b []byte, h *record.Header) {
 	l.tail.push(b, h)
 	now := l.s.clock.recent.Load()
 	if h.Count > 0 && l.isLate(h.MaxTimestamp, now) {
+		l.noteLate(h.BaseOffset, h.NextOffset(), now)
 		l.tail.q[len(l.tail.q)-1].late = now
 	}
 	if a, ok := abortedBy(h, b); ok {

@@ -93,6 +93,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	}
 	if c.WipeDue {
 		s.wipes.removals.Add(1)
+		s.wipes.inherited.Store(true)
 	}
 	r := newRecovery(s, &c)
 	if err := r.list(); err != nil {

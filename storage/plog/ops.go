@@ -310,7 +310,7 @@ func (l *Log) remove() {
 		l.segs, l.states = nil, nil
 	}
 	if l.end.Load() > 0 || l.gen > 0 {
-		l.s.wipes.removals.Add(1)
+		l.s.wipes.deleted.Store(l.id, l.s.wipes.removals.Add(1))
 	}
 	l.clear()
 	l.unusable = ErrDeleted

@@ -195,7 +195,7 @@ type Config struct {
 	// MinDirtyRatio is the share of a log's bytes that must be uncompacted for maintenance
 	// to compact it (min.cleanable.dirty.ratio). Default 0.5.
 	MinDirtyRatio float64
-	// LateAfter, unless 0, is an age from which the arrival time of a batch is kept; see Log.LateArrival.
+	// LateAfter, unless 0, is an age from which the arrival time of a batch is kept; see Log.LateArrivalOf.
 	LateAfter time.Duration
 }
 

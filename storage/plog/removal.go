@@ -39,6 +39,10 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 func (l *Log) LateArrival(from, to int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.lateArrival(from, to)
+}
+
+func (l *Log) lateArrival(from, to int64) int64 {
 	at := l.cfg.RestoredAt
 	for i := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].End.Next > from }); i < len(l.segs) && l.segs[i].Base < to; i++ {
 		at = max(at, l.segs[i].Late)

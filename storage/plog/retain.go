@@ -165,7 +165,7 @@ func (c *Config) lateAfter() (millis int64) {
 // ages from its arrival, but the journal does not store arrival times. So claim treats replayed
 // batches that are past their retention as having arrived now. The caller holds l.mu.
 func (l *Log) claim(cfg Config) {
-	l.cfg, l.claimed = cfg, true
+	l.cfg, l.claimed, l.late = cfg, true, nil
 	now := l.s.clock.latest()
 	changed := false
 	for _, seg := range l.segs {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,10 @@ type wipes struct {
 	// removals counts deletions and rewrites, and covered is its value when the last successful wipe began.
 	removals, covered atomic.Uint64
 	notBefore         atomic.Int64 // of the next wipe by maintenance, on Options.Monotonic
+	// deleted has the value of removals after each deletion that no wipe has covered, by log.
+	// With inherited, the previous process may have left further deletions.
+	deleted   sync.Map
+	inherited atomic.Bool
 }
 
 func (w *wipes) due() bool { return w.covered.Load() != w.removals.Load() }
@@ -62,7 +67,19 @@ func (s *Store) Wipe(ctx context.Context) error {
 	}
 	w.finished = number
 	w.covered.Store(removals)
+	w.inherited.Store(false)
+	for id, number := range w.deleted.Range {
+		if number.(uint64) <= removals {
+			w.deleted.CompareAndDelete(id, number)
+		}
+	}
 	return nil
+}
+
+// AwaitsWipe reports whether the files may still have records of a deleted log with the id.
+func (s *Store) AwaitsWipe(id ID) bool {
+	_, deleted := s.wipes.deleted.Load(id)
+	return deleted || s.wipes.inherited.Load()
 }
 
 func (s *Store) wipePass(ctx context.Context) error {

@@ -120,9 +120,12 @@ func TestMaintenanceWipesOnceAndAcrossRestarts(t *testing.T) {
 				if len(filesWith(t, disk, "data", secret)) == 0 {
 					t.Fatal("the test has nothing to wipe")
 				}
+				if removal == "deletion" && !s.AwaitsWipe(f.l.id) {
+					t.Error("the deleted log awaits no wipe")
+				}
 				noError(t, s.Maintain(ctx))
-				if names := filesWith(t, disk, "data", secret); len(names) > 0 {
-					t.Fatalf("the record is still in %v", names)
+				if names := filesWith(t, disk, "data", secret); len(names) > 0 || s.AwaitsWipe(f.l.id) {
+					t.Fatalf("the record is still in %v, or the log awaits another wipe", names)
 				}
 				noError(t, s.Close(ctx))
 				s = open()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -131,4 +132,15 @@ func TestExpiredValuesLeaveEveryFileAndObject(t *testing.T) {
 	})
 	all.awaitEverywhere(t, "kept-value")
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "kept-value")
+}
+
+func TestErasureWaitsForAFormerReplica(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, NoSync(), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest }))
+	n := c.Nodes[0]
+	create(t, n, `{"name":"t","partitions":1,"replication_factor":3}`)
+	produce(t, n, "t?key=ada", "SECRET")
+	call(t, n, "PUT /v1/topics/t/partitions/0/replicas", `{"replicas":[1,2]}`, jsonType).want(t, http.StatusAccepted)
+	wait.Until(t, "the end of the move", func() bool { return len(partitions(t, n, "t")[0].Replicas) == 2 })
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), c.Nodes...)
 }

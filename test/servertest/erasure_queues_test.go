@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -431,4 +432,58 @@ func TestKafkaLetterWithoutItsRecordHasNoWorkersText(t *testing.T) {
 		t.Errorf("the job lacks its error: %s", job)
 	}
 	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n)
+}
+
+func TestErasureReachesWhatIsTrimmed(t *testing.T) {
+	for _, trimmed := range []string{"t", "dead"} {
+		t.Run(trimmed, func(t *testing.T) {
+			parallel(t)
+			n := Start(t, NoSync())
+			create(t, n, `{"name":"t","partitions":2}`)
+			create(t, n, `{"name":"dead","partitions":1}`)
+			call(t, n, "PUT /v1/queues/work", `{"topics":["t"],"dead_letter_topic":"dead"}`, jsonType).want(t, http.StatusCreated)
+			other := 1 - record.Partitioner("murmur2").Partition([]byte("ada"), 2)
+			for _, job := range []struct{ key, value string }{{"ada", "SECRET"}, {"bob", "kept"}} {
+				produce(t, n, fmt.Sprintf("t?key=%s&partition=%d", job.key, other), job.value)
+				storedAck(t, n, `{"reject":[{"receipt":%q}]}`, wantJobValues(t, n, job.value)[job.value].Receipt)
+			}
+			if trimmed == "dead" {
+				other = 0
+			}
+			call(t, n, fmt.Sprintf("DELETE /v1/topics/%s/partitions/%d/records?before=1", trimmed, other), "").want(t, http.StatusNoContent)
+			awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n)
+			wantHistory(t, n, "dead", "bob", "kept")
+		})
+	}
+}
+
+func TestErasureFollowsAChainOfQueues(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	create(t, n, `{"name":"dead","partitions":1}`)
+	call(t, n, "PUT /v1/queues/first", `{"topics":["t"],"dead_letter_topic":"dead","lock_ms":1000,"max_deliveries":1}`, jsonType).want(t, http.StatusCreated)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["dead"],"dead_letter_topic":"parked"}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=ada", "SECRET")
+	call(t, n, "POST /v1/queues/first/receive", `{"wait_ms":10000}`, jsonType).want(t, http.StatusOK)
+	storedAck(t, n, `{"reject":[{"receipt":%q,"reason":"SECRET-reason"}]}`, wantJobValues(t, n, "SECRET")["SECRET"].Receipt)
+	awaitErased(t, n, requestErasure(t, n, "t/records?key=ada&purge=true"), n)
+}
+
+func TestLowerLagSpeedsUpAQueue(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["t"]}`, jsonType).want(t, http.StatusCreated)
+	produce(t, n, "t?key=ada", "SECRET")
+	storedAck(t, n, `{"reject":[{"receipt":%q,"reason":"SECRET-reason"}]}`, wantJobValues(t, n, "SECRET")["SECRET"].Receipt)
+	awaitProgress(t, n, requestErasure(t, n, "t/records?key=first&purge=true"), erasureDone)
+	progress := requestErasure(t, n, "t/records?key=ada")
+	call(t, n, "PATCH /v1/topics/t", `{"configs":{"chronik.erase.max.lag.ms":"1000"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	awaitErased(t, n, progress, n)
+
+	// A later queue never sees a marker that is gone.
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=3", "").want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/queues/later", `{"topics":["t"],"dead_letter_topic":"work.dead"}`, jsonType).want(t, http.StatusCreated)
+	awaitProgress(t, n, progress, erasureDone)
 }

@@ -52,6 +52,7 @@ func movableClock() (Option, func(time.Duration)) {
 func TestClosedStreams(t *testing.T) {
 	parallel(t)
 	const one, many, read = "POST /v1/topics/chats/records?key=", "POST /v1/topics/chats/batches", "GET /v1/topics/chats/records?key="
+	const mixed = `{"records":[{"key":"open","value":"1"},{"key":"k","value":"x"},{"key":"open","value":"2"},{"key":"k","value":"x"}]}`
 	c := StartCluster(t, 3, NoSync())
 	create(t, c.Nodes[0], `{"name":"chats","partitions":1}`)
 	create(t, c.Nodes[0], `{"name":"table","configs":{"cleanup.policy":"compact"}}`)
@@ -67,6 +68,10 @@ func TestClosedStreams(t *testing.T) {
 		{one + "k&expect_key_offset=1", "x", "", 409, "stream_closed"},
 		{"POST /v1/transactions", `{"produce":[{"topic":"chats","key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
 		{many, `{"records":[{"key":"other","value":"x"},{"key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
+		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"offset":4`},
+		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"offset":3`},
+		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, "stream_closed"},
+		{many, `{"records":[{"key":"k","value":"x"},{"key":"k","value":"x"}]}`, jsonType + "|Idempotency-Key: closed", 409, "stream_closed"},
 		{one + "other&header=chronik-closed:true", "1", "", 201, ""},
 		{one + "other", "2", "", 201, ""},
 		{many + "?key=other&close=true", "3\n4", "Content-Type: text/plain", 200, `"written":2`},
@@ -80,6 +85,7 @@ func TestClosedStreams(t *testing.T) {
 	}
 	n := c.Nodes[2]
 	wantHistory(t, n, "chats", "other", "1234")
+	wantHistory(t, n, "chats", "open", "12")
 	if page := call(t, n, read+"other&limit=3", "").body; bytes.Contains(page, []byte(`"closed"`)) {
 		t.Errorf("a page before the last is closed: %s", page)
 	}
@@ -205,7 +211,7 @@ func TestReadsOfAKeySayWhatIsMissing(t *testing.T) {
 	wantHistory(t, n, "accounts", "k&tail=2", "bc")
 	wantHistory(t, n, "accounts", "k&tail=20", "abc")
 	truncated := func() bool {
-		return bytes.Contains(call(t, n, "GET"+records+"k", "").body, []byte(`"may_be_truncated":true`))
+		return bytes.Contains(call(t, n, "GET"+records+"k", "").body, []byte(mayBeTruncated))
 	}
 	if truncated() {
 		t.Error("a whole history is reported as cut")
@@ -214,8 +220,76 @@ func TestReadsOfAKeySayWhatIsMissing(t *testing.T) {
 	if !truncated() {
 		t.Error("a cut history reads as complete")
 	}
+	wantText(t, call(t, n, "GET"+records+"k&tail=20", ""), 200, mayBeTruncated)
+	if page := call(t, n, "GET"+records+"k&tail=2", "").body; bytes.Contains(page, []byte(mayBeTruncated)) {
+		t.Errorf("a whole tail is reported as cut: %s", page)
+	}
 	requestErasure(t, n, "accounts/records?key=k")
 	if truncated() {
 		t.Error("a history that has started again is reported as cut")
+	}
+}
+
+const mayBeTruncated = `"may_be_truncated":true`
+
+func TestPagesReportAnErasureBetweenThem(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":2}`)
+	skipFirstPurge(t, n, "t")
+	for _, order := range []string{"", "&order=newest", "&order=time"} {
+		var page struct {
+			Cursor         string
+			MayBeTruncated bool `json:"may_be_truncated"`
+		}
+		read := "GET /v1/topics/t/records?key=k&limit=1" + order
+		for _, value := range []string{"a", "b", "c"} {
+			produce(t, n, "t?key=k", value)
+		}
+		call(t, n, read, "").want(t, http.StatusOK).decode(t, &page)
+		call(t, n, read+"&cursor="+page.Cursor, "").want(t, http.StatusOK).decode(t, &page)
+		if page.MayBeTruncated {
+			t.Errorf("%s: an erasure before the read is reported", read)
+		}
+		requestErasure(t, n, "t/records?key=k")
+		produce(t, n, "t?key=k", "new")
+		wantText(t, call(t, n, read+"&cursor="+page.Cursor, ""), 200, mayBeTruncated)
+	}
+}
+
+func TestStreamsOfMovedKeys(t *testing.T) {
+	parallel(t)
+	const patch, write = "Content-Type: application/merge-patch+json", "POST /v1/topics/t/records?key="
+	clock, advance := movableClock()
+	n := Start(t, clock, NoSync())
+	create(t, n, `{"name":"t","partitions":1,"configs":{"retention.ms":"-1"}}`)
+	var moved []string
+	for i := 0; len(moved) < 3; i++ {
+		if key := fmt.Sprint("k", i); record.Partitioner("murmur2").Partition([]byte(key), 4) != 0 {
+			moved = append(moved, key)
+		}
+	}
+	old, expiring, fresh := moved[0], moved[1], moved[2]
+	exchangeAll(t, []*Node{n}, []exchange{
+		{write + old, "a", "", 201, ""},
+		{write + expiring + "&ttl=1h", "a", "", 201, ""},
+		{"POST /v1/topics/t/partitions", `{"count":4,"force":true}`, jsonType, 200, ""},
+		{write + old + "&ttl=1h", "x", "", 400, "partition=0"},
+		{"POST /v1/topics/t/batches?ttl=1h", `{"records":[{"key":"` + old + `","value":"x"}]}`, jsonType, 400, "partition=0"},
+		{write + old + "&close=true&expect_key_offset=0", "x", "", 400, "without a condition"},
+		{write + old + "&ttl=9h&partition=0", "b", "", 201, ""},
+		{write + old + "&close=true", "c", "", 201, ""},
+		{write + old, "x", "", 409, "stream_closed"},
+		{write + fresh + "&ttl=1h", "a", "", 201, ""},
+		{write + expiring + "&ttl=9h", "b", "", 201, ""},
+		{"PATCH /v1/topics/t", `{"configs":{"chronik.key.ttl.ms":"864000000"}}`, patch, 200, "two streams"},
+		{"PUT /v1/topics/brief", `{"configs":{"chronik.key.ttl.ms":"864000000"}}`, jsonType, 201, "less than chronik.key.ttl.ms"},
+	})
+	advance(2 * time.Hour)
+	wantHistory(t, n, "t", expiring, "b")
+	wantText(t, call(t, n, "GET /v1/topics/t/records?key="+expiring, ""), 200, mayBeTruncated)
+	produce(t, n, "t?key="+fresh, "again")
+	if page := call(t, n, "GET /v1/topics/t/records?key="+fresh, "").body; bytes.Contains(page, []byte(mayBeTruncated)) {
+		t.Errorf("a history that has started again is reported as cut: %s", page)
 	}
 }

@@ -29,6 +29,7 @@ type Reader struct {
 	turn     int  // index in parts of the partition to read next
 	paged    bool // a round skips exhausted partitions
 	closed   bool // the read has an end time, so new partitions do not join
+	cut      bool // the key was erased during the read, or its tail is short and may have lost records
 
 	topicsVersion uint64 // of the broker, at the last checkTopics
 

@@ -88,14 +88,18 @@ func (r *Reader) resumeSkipped(ctx context.Context) {
 // findStreams asks for the state of the key in its own partitions, which a read without records reports too.
 func (r *Reader) findStreams(ctx context.Context) error {
 	for i := range r.parts {
-		if ps := &r.parts[i]; ps.limits.Erases && ps.isHome(ps.partition) {
-			from := ps.next
+		if ps := &r.parts[i]; ps.limits.Erases && (ps.isHome(ps.partition) || ps.homes != nil && r.opts.Scope == OnePartition) {
+			from := &ps.next
 			if ps.reverse {
-				from = ps.floor
+				from = &ps.floor
 			}
-			if err := r.findStream(ctx, ps, from); err != nil {
+			if err := r.findStream(ctx, ps, *from); err != nil {
 				return err
 			}
+			// No cursor is left before a known marker. So a marker after a cursor has erased the earlier pages.
+			start := ps.streams[ps.partition].Start
+			r.cut = r.cut || r.opts.Cursor != "" && !r.opts.Live && r.timePos == nil && start > ps.next
+			*from = max(*from, start)
 		}
 	}
 	return nil
@@ -110,6 +114,7 @@ func (r *Reader) findStream(ctx context.Context, ps *partitionState, from int64)
 		ps.streams = map[int32]*keyStream{}
 	}
 	if known := ps.streams[ps.partition]; known != nil {
+		r.cut = r.cut || s.Start > known.Start && !r.opts.Live && known.from <= from
 		s.Start = max(s.Start, known.Start)
 	}
 	ps.streams[ps.partition] = &keyStream{s, from, r.engine.Now()}
@@ -167,12 +172,20 @@ func (r *Reader) Closed() bool {
 func (r *Reader) MayBeTruncated() bool {
 	o := &r.opts
 	if !o.Query.HasKey || o.Cursor != "" && o.Order != NewestFirst || o.Offset >= 0 || o.Time >= 0 || o.startsAtTail() {
-		return false
+		return r.cut
 	}
-	return slices.ContainsFunc(r.parts, func(ps partitionState) bool {
+	var expired, remains bool // each partition expires its own part of a stream
+	for i := range r.parts {
+		ps := &r.parts[i]
 		restarted := ps.erased(ps.offsets.LogStart) // an erasure has ended what came before
-		return (ps.delivered || ps.isHome(ps.partition)) && (ps.limits.Compacted || ps.limits.WasCompacted || ps.offsets.LogStart > 0 && !restarted)
-	})
+		if (ps.delivered || ps.isHome(ps.partition)) && (ps.limits.Compacted || ps.limits.WasCompacted || ps.offsets.LogStart > 0 && !restarted) {
+			return true
+		}
+		if s := ps.streams[ps.partition]; s != nil && ps.limits.Ends {
+			expired, remains = expired || restarted, remains || !restarted && s.Last != partition.NoOffset
+		}
+	}
+	return r.cut || expired && remains
 }
 
 // seekKeyTail moves the partitions to the first of the key's last Options.Tail records.
@@ -237,6 +250,7 @@ func (r *Reader) findKeyTail(ctx context.Context, scope Scope, number int32) (ta
 		_, n, err = back.Next(ctx, starts)
 		err = cmp.Or(err, context.Cause(ctx))
 	}
+	r.cut = r.cut || !back.Full() && back.MayBeTruncated()
 	return starts, err
 }
 

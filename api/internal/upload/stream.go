@@ -464,6 +464,9 @@ func (st *stream) awaitQuota() error {
 func (st *stream) appendRecord(rec *recordjson.Record, err error) write.Result {
 	if err == nil {
 		err = st.Request.Check(rec, st.lineKey)
+		if err != nil && st.Request.EndsStreams() { // a lookup may have failed
+			st.batcher.Skip(&write.Line{Record: *rec, Index: st.index - 1, Err: err})
+		}
 	}
 	if err == nil && st.Request.NewTopic() {
 		err = st.createTopic()

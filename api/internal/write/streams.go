@@ -36,9 +36,44 @@ func (w *Writer) AllowEnd(ctx context.Context, r *Request) error {
 	case w.Broker.keys == nil || w.Broker.ends == nil && r.EndsStreams():
 		return server.ErrKeysNotUpgraded
 	case r.EndsStreams():
+		r.checkEnd = func(key []byte) error { return w.checkFormerPartitions(ctx, r, key) }
 		return w.Broker.ends.AllowStreams(ctx, r.Topic.ID)
 	}
 	return w.Broker.keys.AllowExpiry(ctx, r.Topic.ID)
+}
+
+// CheckEnd rejects a TTL or a Close that would reach only a part of a key's stream. It follows AllowEnd.
+func (r *Request) CheckEnd(key []byte) error {
+	if r.checkEnd == nil || r.NewTopic() {
+		return nil
+	}
+	return r.checkEnd(key)
+}
+
+// checkFormerPartitions looks for records from before the key moved. A write with a condition joins
+// those records, but any other write goes to the key's current partition.
+func (w *Writer) checkFormerPartitions(ctx context.Context, r *Request, key []byte) error {
+	conditional := r.ExpectsKey() && r.Cond.Key.Check != partition.KeyOpen
+	if conditional && !r.Close || !conditional && r.TTL == 0 {
+		return nil
+	}
+	placed, err := w.Broker.keys.PlaceKey(r.Topic.Name, key)
+	if err != nil {
+		return err
+	}
+	const moved = "the key has records in partition %d from before the topic's partitions or partitioner changed, "
+	for _, number := range placed.Partitions[:len(placed.Partitions)-1] {
+		switch s, err := w.Broker.ends.KeyStream(ctx, r.Topic.Name, number, key, server.MaxOffset); {
+		case err != nil:
+			return err
+		case s.Last == partition.NoOffset, conditional && s.Closed, number == r.Partition:
+		case conditional:
+			return problem.InvalidField("key", moved+"and closing it there would not stop other writes; send close without a condition", number)
+		case !s.Expires:
+			return problem.InvalidField("key", moved+"which the ttl would not erase; send partition=%[1]d, or erase the key first", number)
+		}
+	}
+	return nil
 }
 
 // AddEnd applies the request's TTL and Close to a single record.

@@ -72,6 +72,7 @@ type keyStreams interface {
 
 type streamEnder interface {
 	AllowStreams(ctx context.Context, id server.TopicID) error
+	KeyStream(ctx context.Context, topic string, p int32, key []byte, from int64) (partition.KeyStream, error)
 }
 
 type uploadPlanner interface {
@@ -117,6 +118,7 @@ type Request struct {
 	Now       func() time.Time
 	// ClusterTime is the clock from which TTL counts.
 	ClusterTime func() time.Time
+	checkEnd    func(key []byte) error // see CheckEnd
 
 	Encoding Encoding
 	Schemas  *Schemas // required if UsesSchemas
@@ -164,6 +166,9 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		}
 	}
 	if r.EndsStreams() {
+		if err := r.CheckEnd(rec.Key); err != nil {
+			return err
+		}
 		rec.Headers = partition.StreamHeaders(rec.Headers)
 	}
 	if r.TTL != 0 && (rec.Value != nil || r.EndsStreams()) {

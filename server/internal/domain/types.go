@@ -194,6 +194,8 @@ type TopicLimits struct {
 	Addressed bool
 	// Erases is set if the log may have erasure markers. Ends is set if a key's stream may be closed or expire.
 	Erases, Ends bool
+	// KeysMoved is set if added partitions or another partitioner have mapped keys to other partitions.
+	KeysMoved bool
 	// WritersExpire is chronik.key.ttl.writers, and EraseLag is chronik.erase.max.lag.ms.
 	WritersExpire bool
 	EraseLag      time.Duration

@@ -88,9 +88,10 @@ func (l *lookup) suspectsIn(ctx context.Context, set *record.Erasures, r run, in
 	return context.Cause(ctx)
 }
 
-// MayHave is false only if no record or marker below an offset has one of the keys. It builds no file.
+// MayHave is false only if no record or marker below an offset has ever had one of the keys. It builds no file.
 func (x *Index) MayHave(ctx context.Context, keys []record.KeyDigest, to int64) (found bool) {
 	l := x.newLookup(false)
+	found = l.bounds.Start > 0 // files, objects and dead letters can outlast the records that are gone
 	for rest := (span{l.bounds.Start, to}); !found && rest.len() > 0; {
 		part := l.runAt(rest.from)
 		for _, d := range keys {

@@ -360,7 +360,7 @@ export interface components {
             value: string | null;
             encoding?: components["schemas"]["Encoding"];
         };
-        /** @description Present in a read of a key's history from its beginning, if retention, a trim or compaction may have removed the first records. */
+        /** @description Present in a read of a key's history from its beginning, if retention, a trim, compaction or expiry may have removed a part of it. A later page has it if the key was erased since the previous page. */
         MayBeTruncated: boolean;
         /** @description Ranges of offsets that were deleted before this read or group reached them. Reading continues after each range. A range counts offsets, not records: it may have held only aborted records or transaction markers. An element with `rewound_from` reports a rewind instead, and its range is empty. */
         Missed: {

@@ -37,7 +37,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	}
 	history := h.topicMeta.Takeovers(t.ID)
 	history.Restored = h.restoredAt(t)
-	uses := h.topicMeta.KeyUses(t.ID)
+	uses, former := h.topicMeta.KeyUses(t.ID), h.topicMeta.FormerLayouts(t)
 	if values.Compact || t.Internal {
 		values.KeyTTL = 0
 	}
@@ -58,10 +58,10 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
 			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID), Losses: h.topicMeta.Losses(t.ID),
-			ReadOnly: readOnly, Standby: standby != "", Takeovers: history,
+			ReadOnly: readOnly, Standby: standby != "", Takeovers: history, KeysMoved: len(former.Counts)+len(former.Partitioners) > 0,
 			Erases: uses&topicmeta.KeysErased != 0, Ends: uses&topicmeta.KeysEnd != 0, WritersExpire: values.KeyTTLWriters, EraseLag: values.EraseLag,
 		},
-		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
+		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: former,
 	}
 }
 

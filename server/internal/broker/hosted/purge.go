@@ -90,8 +90,8 @@ func (h *Replicas) ErasedTo(id plog.ID) int64 {
 	if log, ok := h.store.Log(id); ok {
 		return log.ErasedOffset()
 	}
-	if _, p, err := h.cache.PartitionByID(id); err == nil && !h.Assigned(p.State()) {
+	if _, p, err := h.cache.PartitionByID(id); err == nil && !h.Assigned(p.State()) && !h.store.AwaitsWipe(id) {
 		return math.MaxInt64
 	}
-	return 0 // it may still copy them from its leader
+	return 0 // it may still copy them from its leader, or have those of a former replica
 }

@@ -41,6 +41,8 @@ type Purger struct {
 	Slots chan struct{}
 
 	lastPass time.Time
+	watched  bool
+	start    int64 // of the log, when it was last watched
 	backlog
 }
 
@@ -76,7 +78,11 @@ func (p *Purger) Step(ctx context.Context, now time.Time, maxLag time.Duration) 
 }
 
 func (p *Purger) watch(ctx context.Context, now time.Time) error {
-	if start := p.Log.StartOffset(); start > p.to { // the journal may have the records of markers that were never seen
+	start := p.Log.StartOffset()
+	emptied := p.watched && start > p.start && start == p.to // a standby may skip markers next
+	p.start, p.watched = start, true
+	if start > p.to || emptied { // the files may have the records of markers that were never seen
+		p.urgent = p.urgent || p.to == 0 // a reset has forgotten which erasures were done
 		p.to = start
 		p.note(now, now)
 	}

@@ -13,7 +13,7 @@ import (
 // markerLog is a log that has only markers.
 type markerLog struct {
 	markers       []record.Erasure
-	erased        int64
+	start, erased int64
 	passes, wipes int
 	wipeErr       error
 }
@@ -29,7 +29,7 @@ func (l *markerLog) Erasures(_ context.Context, from, to int64) (*record.Erasure
 func (*markerLog) Suspects(context.Context, *record.Erasures, int64, int64, func(from, to int64)) error {
 	return nil
 }
-func (*markerLog) StartOffset() int64                           { return 0 }
+func (l *markerLog) StartOffset() int64                         { return l.start }
 func (*markerLog) Revision() plog.Revision                      { return plog.Revision{} }
 func (l *markerLog) ErasedOffset() int64                        { return l.erased }
 func (l *markerLog) AdvanceErased(_, to int64, _ plog.Revision) { l.erased = to }
@@ -73,5 +73,13 @@ func TestErasuresSharePasses(t *testing.T) {
 		if err := p.Step(t.Context(), now, day); !errors.Is(err, l.wipeErr) || l.passes != step.passes || l.wipes != step.passes || l.erased != step.erased {
 			t.Fatalf("%+v: %d passes, %d wipes, erased to %d, error %v", step, l.passes, l.wipes, l.erased, err)
 		}
+	}
+	l.start = 6
+	if err := p.Step(t.Context(), began.Add(4*day), day); err != nil || p.noticed.IsZero() {
+		t.Errorf("an emptied log awaits no pass, error %v", err)
+	}
+	l.erased = 0
+	if err := p.Step(t.Context(), began.Add(day/2+4*time.Minute), day); err != nil || l.erased != 6 {
+		t.Errorf("after a reset, the log is erased to %d, error %v", l.erased, err)
 	}
 }

@@ -299,8 +299,12 @@ func (c *Copier) trimOnce(p *part) (done bool) {
 	if o.LogStart >= to || o.HighWatermark < to {
 		return o.LogStart >= to
 	}
+	return c.trimNow(p, to) == nil
+}
+
+func (c *Copier) trimNow(p *part, to int64) error {
 	ctx, cancel := context.WithTimeout(p.ctx, source.RequestTimeout)
 	defer cancel()
 	_, err := c.o.Trim(readonly.Exempt(ctx), p.Replica.ID(), to)
-	return err == nil
+	return err
 }

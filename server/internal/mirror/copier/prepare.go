@@ -237,6 +237,10 @@ func (x *preparation) finish(broker int32) []*part {
 	tokens := x.readTokens(broker)
 	return slices.DeleteFunc(x.ready, func(p *part) bool {
 		err := failure
+		// The gap may hide erasure markers. A replica purges for those if its log was empty before the gap.
+		if err == nil && p.Standby && p.FollowsTrims() && x.holeTo[p] > 0 && p.Replica.Offsets().LogStart < p.next {
+			err = x.trimNow(p, p.next)
+		}
 		if to := x.holeTo[p]; err == nil && to > 0 {
 			var holes [][]byte
 			holes, err = fillGap(p.next, to, tokens[p], time.Now().UnixMilli())
