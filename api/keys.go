@@ -232,7 +232,8 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if key = tombstone.Key; found {
+		key = tombstone.Key
+		if found {
 			key = stored
 		}
 	}

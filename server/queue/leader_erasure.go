@@ -120,7 +120,8 @@ func (p *ledPartition) sweepErased() error {
 		if _, err := p.dropIfErased(offset); err != nil && !errors.Is(err, plog.ErrCorrupt) {
 			return true, err
 		}
-		if next = offset + 1; len(failed) > 0 && failed[0] == offset {
+		next = offset + 1
+		if len(failed) > 0 && failed[0] == offset {
 			failed = failed[1:]
 		}
 		return true, nil

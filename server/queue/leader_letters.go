@@ -94,7 +94,8 @@ func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letter
 		if err == nil {
 			r, err = p.decode(source)
 		}
-		if a.err = cmp.Or(stale, err); a.err != nil {
+		a.err = cmp.Or(stale, err)
+		if a.err != nil {
 			return append(group, a), letters[1:] // the read may have been slow, and the partition is locked
 		}
 		if e := &p.erasure; e.markers.covers(r.Key, e.swept-1) {

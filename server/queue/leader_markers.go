@@ -64,7 +64,8 @@ func (p *ledPartition) refreshMarkers() error {
 func (p *ledPartition) loadMarkers(highWatermark int64) error {
 	e := &p.erasure
 	purged, erases := p.l.logs.PurgedTo(p.topic, p.id.Index)
-	if e.possible = erases; !erases {
+	e.possible = erases
+	if !erases {
 		return nil
 	}
 	if purged != e.purged && e.purged < max(e.last, e.swept) { // The cache may have records that the purge has removed.
@@ -94,7 +95,8 @@ func (p *ledPartition) loadMarkers(highWatermark int64) error {
 func (p *ledPartition) readMarkers(from, to int64) (set markerSet, next int64, err error) {
 	ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
 	defer cancel()
-	if set.Erasures, next, err = p.l.logs.Erasures(ctx, p.topic, p.id.Index, from, to); err != nil {
+	set.Erasures, next, err = p.l.logs.Erasures(ctx, p.topic, p.id.Index, from, to)
+	if err != nil {
 		return set, from, err
 	}
 	for _, key := range set.Keys() {

@@ -191,7 +191,8 @@ func (t *staleTail) cut() (done bool, err error) {
 	seg.Early, seg.Reserved = 0, 0
 	view := *seg
 	l.mu.Unlock()
-	if err = view.TruncateFile(l.s.segFiles); err == nil {
+	err = view.TruncateFile(l.s.segFiles)
+	if err == nil {
 		err = l.s.syncSeg(&view)
 	}
 	return true, l.unlessDeleted(err)

@@ -66,7 +66,8 @@ func (r *Reader) confirmAll(ctx context.Context) (err error) {
 	}
 	for i, listed := range r.listOffsets(ctx, true, nil) {
 		ps := &r.parts[i]
-		if ps.minWatermark = listed.Offsets.HighWatermark; listed.Known || ps.skipped {
+		ps.minWatermark = listed.Offsets.HighWatermark
+		if listed.Known || ps.skipped {
 			continue
 		}
 		if ps.minWatermark, err = r.engine.Confirm(ctx, true, ps.topic.Name, ps.partition); err != nil {

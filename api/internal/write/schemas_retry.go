@@ -168,7 +168,8 @@ func (b *KeyBatch) applySchemas(rec *recordjson.Record, line int64) error {
 
 // findKeyBatch is FindRecord for a KeyBatch. Without an earlier attempt, it returns the batch's rejection, which may be nil.
 func (w *Writer) findKeyBatch(ctx context.Context, b *KeyBatch) (a partition.Appended, found bool, err error) {
-	if err = b.rejection; err != nil && b.req.Producer != nil {
+	err = b.rejection
+	if err != nil && b.req.Producer != nil {
 		return a, false, w.RejectBatch(ctx, b.req, len(b.records), err)
 	}
 	for _, key := range b.req.probeKeys(&b.first, b.rejection != nil) {

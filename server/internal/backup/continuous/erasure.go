@@ -163,7 +163,8 @@ func (c *scheduler) eraseDue(ctx context.Context) error {
 	w.merge, w.logs = &merging{dropped: dropped{}}, &logSweep{began: time.Now()}
 	var yield error
 	for _, e := range due {
-		if e.pass = c.plan(e); e.pass == (restorepoint.Erase{}) {
+		e.pass = c.plan(e)
+		if e.pass == (restorepoint.Erase{}) {
 			continue
 		} else if err := c.continuePass(ctx, w, e); err != nil && !errors.Is(err, errYield) {
 			e.failure, e.pass, e.backoff = fmt.Errorf("%s/%d: %w", e.topic, e.Log.Partition, err), restorepoint.Erase{}, min(max(2*e.backoff, minBackoff), time.Hour)
@@ -204,7 +205,8 @@ func (c *scheduler) continuePass(ctx context.Context, w *sweep, e *erasing) erro
 			return err
 		}
 	}
-	if e.pass = r.Rest; e.pass.After > 0 || e.replaced && e.failure == nil {
+	e.pass = r.Rest
+	if e.pass.After > 0 || e.replaced && e.failure == nil {
 		return nil
 	} else if err := cmp.Or(e.failure, c.sweepKeyLists(ctx, w, e.dir), w.rejected); err != nil {
 		return err

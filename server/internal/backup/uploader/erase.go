@@ -73,7 +73,8 @@ func (u *Uploader) ReadMarkers(ctx context.Context, m Markers) (Markers, error) 
 	for _, k := range set.Keys() {
 		m.End = max(m.End, k.Offset+1)
 	}
-	if m.To, m.Epoch = next, epochBefore(log, next); set.Purge {
+	m.To, m.Epoch = next, epochBefore(log, next)
+	if set.Purge {
 		m.UrgentEnd = m.End
 	}
 	return m, nil

@@ -122,7 +122,8 @@ func (c *Chain) bridge(from, to logobject.Key, put putFunc) (ok bool, _ error) {
 		return false, nil
 	}
 	_, err := c.rebuild(from, to.Link, func(key logobject.Key, parts [][]byte) error {
-		if ok = key.Next == to.Next; ok {
+		ok = key.Next == to.Next
+		if ok {
 			t, _ := logobject.ParseTrailer(parts[len(parts)-1])
 			key.Link, key.Bytes, key.Own = to.Link, to.Bytes, logobject.Content{Bytes: t.BatchBytes, Sum: key.Sum}
 		}

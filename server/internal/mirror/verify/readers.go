@@ -85,7 +85,8 @@ func (r *localReader) nextBatch(ctx context.Context) (err error) {
 	}
 	h, err := record.ParseHeader(batch)
 	_, r.marker, _ = record.ParseErasure(batch)
-	if r.after = h.NextOffset(); err == nil && (!h.Control() || r.marker) {
+	r.after = h.NextOffset()
+	if err == nil && (!h.Control() || r.marker) {
 		_, err = r.batch.Reset(batch, 0)
 	}
 	return err

@@ -63,7 +63,8 @@ func KeyList(content []byte) (list []byte, err error) {
 	var r record.Reader
 	for rest := content[:t.BatchBytes]; len(rest) > 0 && err == nil; {
 		var batch []byte
-		if batch, rest, err = record.Split(rest); err == nil {
+		batch, rest, err = record.Split(rest)
+		if err == nil {
 			_, err = r.Reset(batch, 0)
 		}
 		for rec := (record.Record{}); err == nil && r.Next(&rec); {

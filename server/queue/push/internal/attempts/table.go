@@ -161,7 +161,8 @@ func (t *Table) Erase(e *Erasure) (offsets []int64) {
 			erased = true
 			return
 		}
-		if kept = append(kept, a); own {
+		kept = append(kept, a)
+		if own {
 			offsets = append(offsets, a.Offset)
 		}
 	})
