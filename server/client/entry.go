@@ -34,6 +34,15 @@ func plainEntries(dst []entry, records []OutRecord) []entry {
 	return dst
 }
 
+// withResults returns a copy of plain entries that notes the result of each.
+func withResults(records []entry) []entry {
+	records = slices.Clone(records)
+	for i := range records {
+		records[i].message = new(messageState)
+	}
+	return records
+}
+
 func (a *App) entry(topic string, m Message) (entry, error) {
 	if m.IdempotencyKey != "" {
 		return entry{}, fmt.Errorf("%w: Message.IdempotencyKey applies only to single writes; a Batch has its own", ErrArgument)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -93,5 +94,42 @@ func TestCutHistoryIsReported(t *testing.T) {
 	got, err := joined(key.Read(ctx, ReadOptions{RequireComplete: true}))
 	if got != "" || !errors.Is(err, ErrTruncated) || !status.MayBeTruncated || len(reports) != 2 || !errors.Is(reports[1], ErrTruncated) {
 		t.Errorf("read %q: %v; status %+v, reports %v", got, err, status, reports)
+	}
+}
+
+// A small batch has an Idempotency-Key, and a large batch has sequence numbers.
+func TestClosedKeyFailsOnlyItsOwnRecords(t *testing.T) {
+	for _, size := range []int{4, 3 * fewRecords} {
+		ctx, topic := t.Context(), testTopic(t, AppOptions{OnError: func(error) {}}, TopicSpec{Partitions: 1})
+		check(t, errorOf(topic.Key("closed").Write(ctx, Message{Value: "x", Close: true})))
+		producer := topic.Producer(ProducerOptions{})
+		var want string
+		for i := range size {
+			m := Message{Key: "open", Value: strconv.Itoa(i)}
+			if i == 1 || i == size-2 {
+				m.Key = "closed"
+			} else {
+				want += strconv.Itoa(i)
+			}
+			check(t, errorOf(producer.Send(ctx, m)))
+		}
+		if err := producer.Close(); !errors.Is(err, ErrStreamClosed) {
+			t.Errorf("%d records: the producer has ended with %v", size, err)
+		}
+		if got, err := joined(topic.Key("open").Read(ctx, ReadOptions{})); got != want || err != nil {
+			t.Errorf("%d records: the open key has %q, want %q: %v", size, got, want, err)
+		}
+
+		w := NewWriter(producer.writer.retrier, topic.name, ProduceOptions{Partition: -1})
+		records := make([]OutRecord, size)
+		for i := range records {
+			records[i] = OutRecord{Key: []byte("plain"), Value: []byte(strconv.Itoa(i))}
+		}
+		records[size-1].Key = []byte("closed")
+		n, err := w.Write(ctx, records)
+		end, _ := topic.Key("plain").Write(ctx, Message{})
+		if n != size-1 || !IsRecordError(err) || end.Offset != int64(2*size-2) {
+			t.Errorf("%d records: the writer has written %d, up to offset %d: %v", size, n, end.Offset, err)
+		}
 	}
 }

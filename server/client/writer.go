@@ -517,12 +517,17 @@ func payloadBytes(records []entry) (size int) {
 func (w *Writer) batch(ctx context.Context, p int32, s *sequence, records []entry) (int, error) {
 	o := w.options
 	o.Partition = p
+	plain := records[0].message == nil
 	if w.producer == "" {
 		o.IdempotencyKey = rand.Text()
 	} else {
 		o.Producer = &Producer{Name: w.producer, Epoch: s.epoch, Seq: s.next}
 	}
 	_, err := w.send(ctx, records, o)
+	if plain && o.Producer == nil && isCode(err, "stream_closed") { // The other records are stored, and a retry tells which.
+		records = withResults(records)
+		_, err = w.send(ctx, records, o)
+	}
 	if isCode(err, "duplicate_sequence") && (len(records) == 1 || w.hasLast(ctx, records, o)) {
 		err = nil
 		markDuplicates(records, p)
@@ -541,7 +546,11 @@ func (w *Writer) batch(ctx context.Context, p int32, s *sequence, records []entr
 		return w.batch(ctx, p, s, records)
 	case o.Producer == nil && slices.ContainsFunc(records, entry.stored):
 		// Halves would get new idempotency keys, and store these records again.
-		return slices.IndexFunc(records, func(r entry) bool { return !r.stored() }), ofRecord(err)
+		n, err := slices.IndexFunc(records, func(r entry) bool { return !r.stored() }), ofRecord(err)
+		if plain && slices.ContainsFunc(records[n:], entry.stored) {
+			err = fmt.Errorf("%w\nlater records were written too", err)
+		}
+		return n, err
 	case len(records) > 1 && (gap || isCode(err, "duplicate_sequence") || IsRecordError(ofRecord(err))):
 		half := len(records) / 2
 		n, err := w.batch(ctx, p, s, records[:half])
@@ -602,7 +611,7 @@ func ofRecord(err error) error {
 		return err
 	}
 	switch problem.Code {
-	case "record_too_large", "body_too_large", "invalid_field", "invalid_schema":
+	case "record_too_large", "body_too_large", "invalid_field", "invalid_schema", "stream_closed":
 		detail := strings.TrimPrefix(problem.Detail, "records[0]")
 		problem.Detail = strings.TrimLeft(detail, ".: ") // a record's place in a request says nothing here
 		return &recordError{err}
