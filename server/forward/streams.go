@@ -22,11 +22,11 @@ type Erasure struct {
 	Purge, Always bool
 }
 
-// methodStreamRecord is methodRecord with RecordAppend.Stream, and streamFlag adds that to the KeyCheck of appendToKey.
-const (
-	methodStreamRecord peer.Method = 85
-	streamFlag                     = 32
-)
+// methodStreamRecord is methodRecord with RecordAppend.Stream.
+const methodStreamRecord peer.Method = 85
+
+// streamFlag adds RecordAppend.Stream to the KeyCheck of appendToKey.
+const streamFlag = 32
 
 // These methods, and appends with RecordAppend.Stream, are sent only after all nodes have agreed on format.Erasures.
 var (
