@@ -60,7 +60,9 @@ func TestWrongClockGrantsNoLeaseTwice(t *testing.T) {
 					}
 				}
 				call(t, c.Nodes[0], "GET /v1/cluster", "").want(t, 200).decode(t, &cluster)
-				seconds := func(i int) time.Duration { return (time.Duration(cluster.Nodes[i].Offset) * time.Millisecond).Round(time.Second) }
+				seconds := func(i int) time.Duration {
+					return (time.Duration(cluster.Nodes[i].Offset) * time.Millisecond).Round(time.Second)
+				}
 				return seconds(0) == 0 && seconds(1) == skew && seconds(2) == 0
 			})
 			wantText(t, call(t, c.Nodes[1], "GET /metrics", ""), 200, fmt.Sprintf("chronik_clock_offset_seconds %d", skew.Truncate(10*time.Second)/(10*time.Second)))
