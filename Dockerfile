@@ -13,7 +13,7 @@ ARG VERSION=0.6.0
 ARG COMMIT=unknown
 
 # Go cross-compiles, so an image for another processor needs no emulator.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

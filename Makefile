@@ -233,7 +233,7 @@ soak: ## crash the storage engine at random moments for SOAKTIME (10s)
 lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs shellcheck, python3, npm)
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
-	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
+	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.9
 	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover
 	web/typecheck/run
 

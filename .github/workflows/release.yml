@@ -27,9 +27,18 @@ jobs:
 
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # a release uses nothing that another run has written
+
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+          package-manager-cache: false
 
       - name: Check the copies of the version
         run: make version check-clean

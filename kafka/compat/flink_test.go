@@ -29,7 +29,7 @@ var flinks = []struct {
 // flink builds a job of testdata/flink, and returns the options to start it with.
 func flink(t *testing.T, release, job string, settings []string) []string {
 	t.Helper()
-	need(t, "javac", "a JDK of 17 or newer (openjdk-17-jdk-headless)")
+	need(t, "javac", "a JDK of 25 or newer")
 	dir := workDir(t, "flink-"+release)
 	lib := mavenJars(t, dir, "testdata/flink/pom.xml", settings...)
 	command{}.must(t, "javac", "-proc:none", "-cp", lib+"/*", "-d", dir, "-sourcepath", "testdata/flink", "testdata/flink/"+job+".java")

@@ -16,7 +16,7 @@ import (
 // build what they need, before t.Parallel: nothing is compiled while suites run.
 func jars(t *testing.T) string {
 	t.Helper()
-	need(t, "java", "a JDK of 17 or newer (openjdk-17-jdk-headless)")
+	need(t, "java", "a JDK of 25 or newer")
 	return mavenJars(t, workDir(t, "java"), "testdata/pom.xml")
 }
 

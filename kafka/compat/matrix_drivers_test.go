@@ -51,7 +51,7 @@ const (
 )
 
 func javaDriver(t *testing.T) []string {
-	need(t, "javac", "a JDK of 17 or newer (openjdk-17-jdk-headless)")
+	need(t, "javac", "a JDK of 25 or newer")
 	dir := t.TempDir()
 	// Only what the client needs: Log4j and the broker's jars slow down the start.
 	all, err := filepath.Glob(jars(t) + "/*.jar")
@@ -85,7 +85,7 @@ func pythonDriver(name string) func(*testing.T) []string {
 
 // pythonWith returns the interpreter of a cached environment that has the pinned packages.
 func pythonWith(t *testing.T, name, pinFile string) string {
-	need(t, "python3", "Python 3.11 or newer (python3, python3-venv)")
+	need(t, "python3", "Python 3.15 or newer")
 	dir := installed(t, name, pinFile, func(dir string) {
 		install := command{limit: 10 * time.Minute}
 		install.must(t, "python3", "-m", "venv", "--clear", dir)

@@ -21,7 +21,7 @@ import (
 // Versions of the clients whose settings docs/operations/SECURITY.md has.
 const (
 	kafkaJS = "kafkajs@2.2.4"
-	sarama  = "github.com/IBM/sarama@v1.62.0"
+	sarama  = "github.com/IBM/sarama@v1.63.0"
 )
 
 // securedNode requires authentication, and has three records in the topic orders.

@@ -89,7 +89,7 @@ func (b *bench) fetchJars(ctx context.Context, jars, pom string) (err error) {
 	}
 	java, err := exec.LookPath("java")
 	if err != nil {
-		return errors.New("no java in PATH: install a JDK of 17 or newer (openjdk-17-jdk-headless)")
+		return errors.New("no java in PATH: install a JDK of 25 or newer")
 	}
 	b.java = java
 	if found, _ := filepath.Glob(filepath.Join(b.jars, "kafka_*.jar")); len(found) > 0 {

@@ -3,10 +3,9 @@ package recordjson
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"strconv"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/chroniklog/chronik/server/jsonscan"
 	"github.com/chroniklog/chronik/storage/record"

@@ -2,14 +2,13 @@ package request
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"io"
 	"math"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 )

@@ -15,7 +15,7 @@ func TestSafeguardSpellings(t *testing.T) {
 		``: "", `{}`: "", `[]`: "", `null`: "", `{"`: "", `validate_only=False`: "",
 		`{"validate_only":false,"dry_run":"0","dryRun":null}`:                       "",
 		`{"schema":"{\"dry_run\":true}","metadata":{"properties":{"dry_run":"1"}}}`: "",
-		`{"validateFields":true}`: "",
+		`{"validateFields":true}`:                                                   "",
 	} {
 		if got, _ := findSafeguardInBody([]byte(body)); got != want {
 			t.Errorf("%s: found %q, want %q", body, got, want)

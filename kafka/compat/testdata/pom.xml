@@ -7,7 +7,7 @@
   <version>1</version>
   <properties>
     <kafka.version>4.3.1</kafka.version>
-    <log4j.version>2.25.2</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
   <dependencies>
     <dependency>

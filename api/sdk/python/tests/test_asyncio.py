@@ -95,8 +95,8 @@ async def test_cancellation_inside_a_handler_is_its_failure(client, topic, timeo
         await client.group(topic.name + "g").consume(topic.name, lambda _: await_canceled())
 
 
-@pytest.mark.parametrize("resolve", [runtime.resolve, runtime.resolve_in_task])
-async def test_the_two_cancellations_are_told_apart(resolve):
+async def test_the_two_cancellations_are_told_apart():
+    resolve = runtime.resolve
     started = asyncio.Event()
 
     async def block():

@@ -1,11 +1,11 @@
 // Prints the types of the schemas that src/ names as Wire["Name"], and of those that they refer to.
 // Usage: node scripts/generate.mjs OPENAPI_FILE
 import { readdirSync, readFileSync } from "node:fs";
-import yaml from "js-yaml";
+import { load } from "js-yaml";
 import openapiTS, { astToString } from "openapi-typescript";
 import ts from "typescript";
 
-const { openapi, info, components } = yaml.load(readFileSync(process.argv[2], "utf8"));
+const { openapi, info, components } = load(readFileSync(process.argv[2], "utf8"));
 const src = new URL("../src/", import.meta.url);
 const source = readdirSync(src).map((name) => readFileSync(new URL(name, src), "utf8")).join("\n");
 

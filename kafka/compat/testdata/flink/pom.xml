@@ -8,7 +8,7 @@
   <properties>
     <flink.version>2.2.0</flink.version>
     <connector.version>5.0.0-2.2</connector.version>
-    <log4j.version>2.25.2</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
   <dependencies>
     <dependency>

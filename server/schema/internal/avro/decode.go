@@ -2,10 +2,9 @@ package avro
 
 import (
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )

@@ -1,11 +1,10 @@
 package avro
 
 import (
+	"encoding/json/jsontext"
 	"math"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // number is digits × 10^exponent, so 1e999999999 costs no more than 1. Equal numbers are equal structs.

@@ -2,9 +2,8 @@ package avro
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // rememberAfterSteps is the cost from which a choice is remembered. Nested unions would otherwise take exponential time.

@@ -2,12 +2,11 @@ package jsonschema
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // formatSchema removes whitespace. It escapes strings, and sorts keys if asked, as RFC 8785 does.

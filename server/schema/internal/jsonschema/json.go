@@ -3,11 +3,10 @@ package jsonschema
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )

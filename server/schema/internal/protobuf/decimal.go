@@ -1,12 +1,12 @@
 package protobuf
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 

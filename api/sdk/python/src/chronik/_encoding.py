@@ -75,7 +75,7 @@ def _is_masked(value: object, dumped: object) -> bool:
     if isinstance(value, dict) and isinstance(dumped, dict):
         return any(_is_masked(item, dumped.get(str(key))) for key, item in value.items())
     if isinstance(value, (list, tuple, set, frozenset)) and isinstance(dumped, list):
-        return any(map(_is_masked, value, dumped))
+        return any(map(_is_masked, value, dumped, strict=False))
     return hasattr(value, "get_secret_value") and dumped == _MASK
 
 

@@ -27,7 +27,7 @@ def proxy_for(server: str, *, has_credentials: bool) -> httpx.Proxy | None:
         return None
     try:
         proxy = httpx.Proxy(address if "://" in address else "http://" + address)
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         return None
     return proxy if proxy.url.host and "%" not in proxy.url.host else None
 

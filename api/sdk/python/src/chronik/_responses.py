@@ -94,7 +94,7 @@ def _status_error(response: httpx.Response, body: bytes) -> ChronikError:
     status = response.status_code
     try:
         document = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     problem = document if isinstance(document, dict) else {}
     if isinstance(problem.get("code"), str) and "retryable" in problem:

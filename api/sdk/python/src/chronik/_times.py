@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TypeAlias
 
 Duration: TypeAlias = float | timedelta
@@ -17,7 +17,7 @@ Time: TypeAlias = datetime | float | str
 As on the server, a number of 10 digits is seconds, one of 16 digits is microseconds, and any other is milliseconds.
 """
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
 _TERM = r"(\d+(?:\.\d+)?)(ms|s|m|h|d|w)"
@@ -59,7 +59,7 @@ def unix_millis(name: str, value: Time, *, round_up: bool = False) -> int:
         parsed = datetime.fromisoformat(value.replace("Z", "+00:00"))
     except ValueError:
         raise ValueError(f'{name} must be a time such as "2026-12-17T10:00Z" or "-1h", not {value!r}') from None
-    return unix_millis(name, parsed if parsed.tzinfo else parsed.replace(tzinfo=timezone.utc))
+    return unix_millis(name, parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC))
 
 
 def time_text(name: str, value: Time, *, round_up: bool = False) -> str:

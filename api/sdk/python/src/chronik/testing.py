@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ._times import Duration, seconds
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
 __all__ = ["Node"]
 

@@ -3,13 +3,7 @@
 
 from __future__ import annotations
 
-import sys
-from typing import Any, Literal, TypeAlias, TypedDict
-
-if sys.version_info >= (3, 11):
-    from typing import NotRequired
-else:
-    from typing_extensions import NotRequired
+from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
 
 
 class ConfigEntry(TypedDict):

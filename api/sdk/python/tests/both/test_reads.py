@@ -1,6 +1,6 @@
 import json
 import socket
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import httpx
 import pytest
@@ -23,7 +23,7 @@ async def test_read_options(topic):
     assert await values(topic.read(tail=2)) == [2498, 2499]
     assert await values(topic.read(partition=0, offset=2497, key="1")) == [2497, 2499]
     assert await values(topic.read(order="newest")) == list(reversed(range(2500)))
-    assert await values(topic.read(datetime.fromtimestamp(1_600_000_001, timezone.utc), until=1_600_000_001_002)) == [1000, 1001]
+    assert await values(topic.read(datetime.fromtimestamp(1_600_000_001, UTC), until=1_600_000_001_002)) == [1000, 1001]
     assert await values(topic.read("-1h")) == []
     pages = [page async for page in topic.pages(page_size=900)]
     assert [(len(page.records), page.more) for page in pages] == [(900, True), (900, True), (700, False)]

@@ -4,7 +4,7 @@ import dataclasses
 import enum
 import json
 import time
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from uuid import UUID
 
@@ -26,7 +26,7 @@ class SetEncoder(chronik.JSONEncoder):
 
 Order = dataclasses.make_dataclass("Order", ["at", "items"])
 State = enum.Enum("State", {"PAID": "paid"})
-ORDER = Order(datetime(2026, 1, 2, tzinfo=timezone.utc), [UUID(int=1), {date(2026, 1, 3): State.PAID}, Price(netPrice="9.90")])
+ORDER = Order(datetime(2026, 1, 2, tzinfo=UTC), [UUID(int=1), {date(2026, 1, 3): State.PAID}, Price(netPrice="9.90")])
 ORDER_JSON = '{"at":"2026-01-02T00:00:00+00:00","items":["00000000-0000-0000-0000-000000000001",{"2026-01-03":"paid"},{"netPrice":"9.90"}]}'
 
 

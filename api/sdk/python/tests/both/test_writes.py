@@ -1,6 +1,6 @@
 import json
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from servers import Reply, lose_response, problem, reply
@@ -54,7 +54,7 @@ async def test_values_are_the_same_on_every_path(client, topic, seed):
 
 
 async def test_write_options(topic):
-    moment = datetime(2020, 1, 2, 3, 4, 5, 6000, timezone.utc)
+    moment = datetime(2020, 1, 2, 3, 4, 5, 6000, UTC)
     trace = "00-" + "1" * 32 + "-" + "2" * 16 + "-01"
     await topic.create(partitions=2)
     options = {"partition": 1, "timestamp": moment, "content_type": "image/png", "idempotency_key": "k", "traceparent": trace}

@@ -6,7 +6,7 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import httpx
 
@@ -19,7 +19,7 @@ from .connections import shut_down
 from .transport import AsyncExchange, AsyncTransport, OnError, read_body, report
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
     from .. import types
     from .._reads import Read
@@ -53,19 +53,19 @@ class Control:
             self.stream = None
 
 
-class AsyncFeed(runtime.Closable, Generic[T]):
+class AsyncFeed[T](runtime.Closable):
     """An iterator that holds resources until it is closed, or until shortly after it is dropped.
 
     After an error or a cancellation, it can be continued.
     """
 
-    def __init__(self, transport: AsyncTransport, start: Callable[[Control], AsyncGenerator[T, None]], *, holds: bool = True) -> None:
+    def __init__(self, transport: AsyncTransport, start: Callable[[Control], AsyncGenerator[T]], *, holds: bool = True) -> None:
         self._transport = transport
         self._holds = holds
         self._unwatch: Callable[[], object] = lambda: None
         self._start = start
         self._control = Control()
-        self._source: AsyncGenerator[T, None] | None = None
+        self._source: AsyncGenerator[T] | None = None
         self._running = False
 
     def __aiter__(self) -> Self:
@@ -85,7 +85,7 @@ class AsyncFeed(runtime.Closable, Generic[T]):
         self._running = True
         try:
             item = await anext(source)
-        except (StopAsyncIteration, Interrupted):
+        except StopAsyncIteration, Interrupted:
             self._control.closed = True
             self._unwatch()
             raise StopAsyncIteration from None
@@ -175,7 +175,7 @@ def paged(transport: AsyncTransport, read: Read) -> AsyncFeed[Page]:
     """Read JSON pages until the end."""
     read.warn_once = transport.warn_once
 
-    async def pages(_: Control) -> AsyncGenerator[Page, None]:
+    async def pages(_: Control) -> AsyncGenerator[Page]:
         while not read.done:
             yield read.take_page(await transport.call(read.page_request()))
 
@@ -186,7 +186,7 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
     """Read event streams, each from where the previous one broke."""
     read.warn_once = transport.warn_once
 
-    async def pages(control: Control) -> AsyncGenerator[Page, None]:
+    async def pages(control: Control) -> AsyncGenerator[Page]:
         # With a position from the start, no break can move "latest" past a record.
         if request := read.end_request():
             read.cursor = (await transport.call_until(request, control.is_closed, on_error))["cursor"] or None

@@ -126,7 +126,7 @@ class AsyncGroup:
         settings = _settings(topics, start, limit, session, instance, decode)
         on_error = self._transport.listener(on_error)
 
-        async def generate(control: Control) -> AsyncGenerator[AsyncGroupBatch, None]:
+        async def generate(control: Control) -> AsyncGenerator[AsyncGroupBatch]:
             def stopped() -> bool:
                 return control.closed or (stop is not None and stop.is_set())
 

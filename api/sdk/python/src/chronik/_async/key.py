@@ -13,8 +13,7 @@ from .lease import AsyncLease
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
-
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from .. import types
     from .._records import Record, WriteResult

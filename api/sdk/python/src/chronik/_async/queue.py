@@ -231,7 +231,7 @@ class AsyncQueue:
     async def _default_lock_ms(self, stopped: Stopped, on_error: OnError | None) -> int:
         try:
             return int((await self._transport.call_until(Request("GET", self._path, trace={}), stopped, on_error))["lock_ms"])
-        except (NotFoundError, PermissionDeniedError):  # the first receive creates the queue, or reports the error
+        except NotFoundError, PermissionDeniedError:  # the first receive creates the queue, or reports the error
             return _DEFAULT_LOCK_MS
 
     def _receive_request(

@@ -14,12 +14,12 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import islice
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 from .._retry import Overrun
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
     from .._retry import Stopped
 
@@ -55,39 +55,19 @@ def check_callback(name: str, function: object) -> None:
         raise TypeError(f"{name} must be a function, and not a generator")
 
 
-async def resolve(result: Returns[T]) -> T:
+async def resolve[T](result: Returns[T]) -> T:
     """Return the result of a function that the application provides.
 
     If it awaits something that was canceled, that is its own failure, and must not look like the caller's cancellation.
     """
     if not inspect.isawaitable(result):
         return result
-    if sys.version_info >= (3, 11):
-        try:
-            return await result
-        except asyncio.CancelledError as error:
-            task = asyncio.current_task()
-            if task is None or task.cancelling():
-                raise
-            raise RuntimeError(_CANCELED) from error
-    return await resolve_in_task(result)
-
-
-async def resolve_in_task(result: Awaitable[T]) -> T:
-    """Tell the two cancellations apart without Task.cancelling, which Python 3.10 lacks."""
-
-    async def work() -> T:
+    try:
         return await result
-
-    task = Task("chronik-callback", work)
-    try:
-        await task.join()
-    except asyncio.CancelledError:
-        await task.abandon()
-        raise
-    try:
-        return task.result()
     except asyncio.CancelledError as error:
+        task = asyncio.current_task()
+        if task is None or task.cancelling():
+            raise
         raise RuntimeError(_CANCELED) from error
 
 
@@ -201,14 +181,14 @@ class Gate:
         self._free += 1
 
 
-class PerLoop(Generic[T]):
+class PerLoop[T]:
     """Has one value for each event loop, because a loop's sockets and futures do not work in another one."""
 
     def __init__(self, create: Callable[[], T], at_end: Callable[[T], Awaitable[None]], is_idle: Callable[[T], bool]) -> None:
         self._is_idle = is_idle
         self._create = create
         self._at_end = at_end
-        self._values: dict[asyncio.AbstractEventLoop, tuple[T, AsyncGenerator[None, None]]] = {}
+        self._values: dict[asyncio.AbstractEventLoop, tuple[T, AsyncGenerator[None]]] = {}
 
     async def get(self) -> T:
         loop = asyncio.get_running_loop()
@@ -237,7 +217,7 @@ class PerLoop(Generic[T]):
         return [value for value, _ in self._values.copy().values()]
 
 
-async def _until_shutdown(at_end: Callable[[], Awaitable[None]]) -> AsyncGenerator[None, None]:
+async def _until_shutdown(at_end: Callable[[], Awaitable[None]]) -> AsyncGenerator[None]:
     """A loop has no callback for its end, but it closes its generators then. Unlike a task, this keeps nobody waiting."""
     try:
         yield
@@ -248,7 +228,7 @@ async def _until_shutdown(at_end: Callable[[], Awaitable[None]]) -> AsyncGenerat
 class Reaper:
     """Does nothing, because the event loop closes a dropped generator in a task of its own."""
 
-    def watch(self, owner: object, source: AsyncGenerator[Any, None]) -> Callable[[], object]:
+    def watch(self, owner: object, source: AsyncGenerator[Any]) -> Callable[[], object]:
         return lambda: None
 
     def reap(self) -> None:
@@ -258,7 +238,7 @@ class Reaper:
         pass
 
 
-class Task(Generic[T]):
+class Task[T]:
     """Runs a function concurrently."""
 
     def __init__(self, name: str, work: Work[T]) -> None:
@@ -367,7 +347,7 @@ def _awaiting_frames(coroutine: Any) -> Iterator[tuple[FrameType, int]]:
         coroutine = coroutine.cr_await
 
 
-class Pending(ABC, Generic[T]):
+class Pending[T](ABC):
     """A result that arrives later. Awaiting it is the same as awaiting result()."""
 
     __slots__ = ()

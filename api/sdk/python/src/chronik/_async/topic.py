@@ -34,7 +34,7 @@ from .keys import AsyncKeys
 from .producer import AsyncProducer
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from .. import types
     from .transport import AsyncTransport, OnError

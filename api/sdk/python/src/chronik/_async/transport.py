@@ -301,7 +301,7 @@ class AsyncTransport:
         try:
             with self.tracing.uninstrumented():
                 return await http.send(outgoing)
-        except (httpx.RequestError, OSError):
+        except httpx.RequestError, OSError:
             return None
 
     def failed(self, exchange: AsyncExchange, request: Request, cause: BaseException) -> None:

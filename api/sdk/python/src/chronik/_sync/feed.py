@@ -7,7 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import httpx
 
@@ -20,7 +20,7 @@ from .connections import shut_down
 from .transport import Exchange, OnError, Transport, read_body, report
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
     from .. import types
     from .._reads import Read
@@ -54,19 +54,19 @@ class Control:
             self.stream = None
 
 
-class Feed(runtime.Closable, Generic[T]):
+class Feed[T](runtime.Closable):
     """An iterator that holds resources until it is closed, or until shortly after it is dropped.
 
     After an error or a cancellation, it can be continued.
     """
 
-    def __init__(self, transport: Transport, start: Callable[[Control], Generator[T, None]], *, holds: bool = True) -> None:
+    def __init__(self, transport: Transport, start: Callable[[Control], Generator[T]], *, holds: bool = True) -> None:
         self._transport = transport
         self._holds = holds
         self._unwatch: Callable[[], object] = lambda: None
         self._start = start
         self._control = Control()
-        self._source: Generator[T, None] | None = None
+        self._source: Generator[T] | None = None
         self._running = False
 
     def __iter__(self) -> Self:
@@ -86,7 +86,7 @@ class Feed(runtime.Closable, Generic[T]):
         self._running = True
         try:
             item = next(source)
-        except (StopIteration, Interrupted):
+        except StopIteration, Interrupted:
             self._control.closed = True
             self._unwatch()
             raise StopIteration from None
@@ -176,7 +176,7 @@ def paged(transport: Transport, read: Read) -> Feed[Page]:
     """Read JSON pages until the end."""
     read.warn_once = transport.warn_once
 
-    def pages(_: Control) -> Generator[Page, None]:
+    def pages(_: Control) -> Generator[Page]:
         while not read.done:
             yield read.take_page(transport.call(read.page_request()))
 
@@ -187,7 +187,7 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
     """Read event streams, each from where the previous one broke."""
     read.warn_once = transport.warn_once
 
-    def pages(control: Control) -> Generator[Page, None]:
+    def pages(control: Control) -> Generator[Page]:
         # With a position from the start, no break can move "latest" past a record.
         if request := read.end_request():
             read.cursor = (transport.call_until(request, control.is_closed, on_error))["cursor"] or None

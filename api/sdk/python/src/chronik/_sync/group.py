@@ -127,7 +127,7 @@ class Group:
         settings = _settings(topics, start, limit, session, instance, decode)
         on_error = self._transport.listener(on_error)
 
-        def generate(control: Control) -> Generator[GroupBatch, None]:
+        def generate(control: Control) -> Generator[GroupBatch]:
             def stopped() -> bool:
                 return control.closed or (stop is not None and stop.is_set())
 

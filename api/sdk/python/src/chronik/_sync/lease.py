@@ -19,7 +19,7 @@ from .keys import Keys
 from .transport import report
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
     from .._times import Duration
     from .transport import Transport

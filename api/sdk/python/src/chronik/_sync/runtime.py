@@ -18,12 +18,12 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Annotated, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, TypeAlias, TypeVar
 
 from .._retry import HandlerTypeError, Overrun, logger
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing import Self
 
     from .._retry import Stopped
 
@@ -57,7 +57,7 @@ def check_callback(name: str, function: object) -> None:
         raise TypeError(f"{name} is an async function: use AsyncClient")
 
 
-def resolve(result: T) -> T:
+def resolve[T](result: T) -> T:
     """Return the result of a function that the application provides."""
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):
@@ -157,7 +157,7 @@ class Gate:
         self._places.release()
 
 
-class PerLoop(Generic[T]):
+class PerLoop[T]:
     """Has one value, because threads can share sockets."""
 
     def __init__(self, create: Callable[[], T], at_end: Callable[[T], None], is_idle: Callable[[T], bool]) -> None:
@@ -181,14 +181,14 @@ class Reaper:
 
     def _reset(self) -> None:
         self._pid = os.getpid()
-        self._watched: dict[Generator[Any, None, None], weakref.finalize[Any, Any]] = {}
+        self._watched: dict[Generator[Any], weakref.finalize[Any, Any]] = {}
         self._changes: SimpleQueue[None] = SimpleQueue()  # its put() is safe in a finalizer
         self._lock = threading.Lock()  # for the two fields below, and to add to _watched
         self._thread: Task[None] | None = None
         self._closed = False
         self._reaping = threading.RLock()
 
-    def watch(self, owner: object, source: Generator[Any, None, None]) -> Callable[[], object]:
+    def watch(self, owner: object, source: Generator[Any]) -> Callable[[], object]:
         """Close `source` after `owner` is dropped. Return the function to call when `source` has ended."""
         if self._pid != os.getpid():
             self._reset()
@@ -241,7 +241,7 @@ class Reaper:
             thread.join(1)
 
 
-class Task(Generic[T]):
+class Task[T]:
     """Runs a function concurrently. Unless it is a daemon, the process waits for it before it exits."""
 
     def __init__(self, name: str, work: Work[T], *, daemon: bool = True) -> None:
@@ -343,7 +343,7 @@ def _serve(calls: SimpleQueue[Work[object] | None], outcomes: SimpleQueue[tuple[
             outcomes.put((None, error))
 
 
-class Pending(ABC, Generic[T]):
+class Pending[T](ABC):
     """A result that arrives later."""
 
     __slots__ = ()

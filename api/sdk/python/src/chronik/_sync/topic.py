@@ -35,7 +35,7 @@ from .keys import Keys
 from .producer import Producer
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from .. import types
     from .transport import OnError, Transport

@@ -300,7 +300,7 @@ class Transport:
         try:
             with self.tracing.uninstrumented():
                 return http.send(outgoing)
-        except (httpx.RequestError, OSError):
+        except httpx.RequestError, OSError:
             return None
 
     def failed(self, exchange: Exchange, request: Request, cause: BaseException) -> None:
