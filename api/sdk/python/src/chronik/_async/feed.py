@@ -6,7 +6,7 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import httpx
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from .._records import Page, Record
     from .._requests import Request
 
-T = TypeVar("T")
 
 _ERROR_BODY_TIMEOUT = 10.0
 
