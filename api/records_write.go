@@ -92,7 +92,7 @@ func (s *Server) appendToKey(w http.ResponseWriter, r *http.Request, p *writeReq
 	if !p.ExpectsKey() { // applySchemas has found an earlier attempt
 		return s.appendRecord(w, r, p, topic)
 	}
-	if err := p.CheckEnd(p.key); err != nil {
+	if err := p.CheckEnd(p.key, p.Partition); err != nil {
 		return err
 	}
 	single := p.single(topic)
@@ -152,7 +152,7 @@ func (s *Server) resolveForRecord(w http.ResponseWriter, r *http.Request, p *wri
 // appendRecord appends the record and responds. It normally calls the broker once, and looks
 // the topic up only if the broker does not know the topic or the partition, or requires validation.
 func (s *Server) appendRecord(w http.ResponseWriter, r *http.Request, p *writeRequest, topic string) error {
-	if err := p.CheckEnd(p.key); err != nil {
+	if err := p.CheckEnd(p.key, p.Partition); err != nil {
 		return err
 	}
 	ctx, single := r.Context(), p.single(topic)

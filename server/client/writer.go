@@ -435,7 +435,7 @@ func (w *Writer) deliver(ctx context.Context, p int32, s *sequence, records []en
 // go on after it.
 func (w *Writer) harmless(records []entry) bool {
 	const surely = 1 << 10 // bytes of a key that every node takes
-	return !w.compacted && !w.validated && !w.encodes() &&
+	return !w.compacted && !w.validated && w.options.TTL == 0 && !w.encodes() &&
 		!slices.ContainsFunc(records, func(r entry) bool { return len(r.Key) > surely })
 }
 

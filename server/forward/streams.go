@@ -36,13 +36,16 @@ var (
 		field[partition.KeyStream]{
 			func(e *encoder, s partition.KeyStream) {
 				e.i64(s.Start)
+				e.i64(s.ErasedAt)
 				e.i64(s.Last)
 				e.bool(s.Closed)
 				e.bool(s.Expires)
 				e.i64(s.HighWatermark)
 			},
 			func(d *decoder) partition.KeyStream {
-				return partition.KeyStream{Start: d.Varint(), Last: d.Varint(), Closed: d.Bool(), Expires: d.Bool(), HighWatermark: d.Varint()}
+				return partition.KeyStream{
+					Start: d.Varint(), ErasedAt: d.Varint(), Last: d.Varint(), Closed: d.Bool(), Expires: d.Bool(), HighWatermark: d.Varint(),
+				}
 			},
 		},
 		onLocal(func(ctx context.Context, s Streams, id plog.ID, k Keys) (partition.KeyStream, error) {

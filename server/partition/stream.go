@@ -16,6 +16,7 @@ const ClosedHeader = "chronik-closed"
 // KeyStream is the committed state of a key's stream in one partition.
 type KeyStream struct {
 	Start           int64 // the key's records below this offset are erased
+	ErasedAt        int64 // the time of that erasure, in Unix milliseconds, or 0
 	Last            int64 // the offset of its last record, or NoOffset
 	Closed, Expires bool
 	HighWatermark   int64 // of the lookup

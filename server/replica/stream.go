@@ -47,7 +47,7 @@ func (r *Replica) tryKeyStream(ctx context.Context, key []byte, from int64) (s p
 	s = partition.KeyStream{Last: last.Offset, Closed: last.Closed, Expires: r.StreamExpiry(last) != partition.Never, HighWatermark: end}
 	if cfg.Erases && !r.opts.Mutation.NoErasures {
 		found, err = r.keyIndex().LastErasures(ctx, keyindex.LastQuery{Keys: keys, From: from, To: end})
-		s.Start = found[0].Offset + 1
+		s.Start, s.ErasedAt = found[0].Offset+1, found[0].Timestamp
 	}
 	return s, err
 }

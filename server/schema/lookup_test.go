@@ -312,7 +312,7 @@ func TestRegistrationWithoutASchemaReusesTheLatest(t *testing.T) {
 	} {
 		got := mustRegister(t, r, extras("s", step[0], step[1]))
 		d, _ := r.Definition(got.Schema)
-		if fmt.Sprintf("%d %s %s", got.Version.Number, d.Metadata, d.RuleSet) != step[2] ||
+		if fmt.Sprintf("%d %s %s", got.Version.Number, []byte(d.Metadata), []byte(d.RuleSet)) != step[2] ||
 			d.Type != schema.JSON || d.Text != `{"$ref":"b"}` || len(d.References) != 1 {
 			t.Errorf("%q: version %d is %+v", step, got.Version.Number, d)
 		}

@@ -198,7 +198,7 @@ func TestNewVersionInheritsRules(t *testing.T) {
 		q := requestFor("s", schema.Avro, step.text)
 		q.RuleSet = []byte(step.rules)
 		s := mustRegister(t, r, q).Schema
-		if d, err := r.Definition(s); err != nil || fmt.Sprintf("%d %s", s.ID, d.RuleSet) != step.want {
+		if d, err := r.Definition(s); err != nil || fmt.Sprintf("%d %s", s.ID, []byte(d.RuleSet)) != step.want {
 			t.Errorf("%+v: id %d, %s, %v", step, s.ID, d.RuleSet, err)
 		}
 	}

@@ -87,6 +87,7 @@ func (w *otlpWriter) span(s sdktrace.ReadOnlySpan) {
 	for _, l := range s.Links() {
 		w.message(13, func() {
 			w.ids(l.SpanContext)
+			w.text(3, l.SpanContext.TraceState().String())
 			w.attributes(4, l.Attributes)
 			w.number(5, l.DroppedAttributeCount)
 			w.flags(6, l.SpanContext.TraceFlags(), l.SpanContext.IsRemote())

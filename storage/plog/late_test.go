@@ -12,9 +12,8 @@ func TestLateBatchesDoNotAgeTheirNeighbors(t *testing.T) {
 		k.add(rec(k.ms(), "in time", "v"))
 		k.add(rec(1, "late", "v"))
 		arrivals = append(arrivals, 0, k.ms())
+		k.checkpoint()
 		k.ck.pass(time.Hour / 2)
-		k.maintain()
-		noError(t, k.s.Checkpoint(t.Context()))
 	}
 	expired := k.ms() - 2*time.Hour.Milliseconds()
 	for offset, want := range arrivals {

@@ -171,6 +171,9 @@ func (l *Log) Append(batch []byte, h record.Header) {
 func (l *Log) push(b []byte, h *record.Header) {
 	l.tail.push(b, h)
 	now := l.s.clock.recent.Load()
+	if l.cfg.LateAfter > 0 { // it can be shorter than the age of the recent time
+		now = l.s.clock.latest()
+	}
 	if h.Count > 0 && l.isLate(h.MaxTimestamp, now) {
 		l.noteLate(h.BaseOffset, h.NextOffset(), now)
 		l.tail.q[len(l.tail.q)-1].late = now

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -257,6 +258,25 @@ func TestPagesReportAnErasureBetweenThem(t *testing.T) {
 	}
 }
 
+// The poll reports the erasure whether it begins before or after it.
+func TestLongPollReportsAnErasure(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	for range 5 {
+		var page struct{ Cursor string }
+		produce(t, n, "t?key=k", "old")
+		call(t, n, "GET /v1/topics/t/records?key=k", "").want(t, http.StatusOK).decode(t, &page)
+		var polling sync.WaitGroup
+		polling.Go(func() {
+			wantText(t, call(t, n, "GET /v1/topics/t/records?key=k&wait=1m&cursor="+page.Cursor, ""), 200, mayBeTruncated)
+		})
+		requestErasure(t, n, "t/records?key=k")
+		produce(t, n, "t?key=k", "new")
+		polling.Wait()
+	}
+}
+
 func TestStreamsOfMovedKeys(t *testing.T) {
 	parallel(t)
 	const patch, write = "Content-Type: application/merge-patch+json", "POST /v1/topics/t/records?key="
@@ -264,21 +284,25 @@ func TestStreamsOfMovedKeys(t *testing.T) {
 	n := Start(t, clock, NoSync())
 	create(t, n, `{"name":"t","partitions":1,"configs":{"retention.ms":"-1"}}`)
 	var moved []string
-	for i := 0; len(moved) < 3; i++ {
+	for i := 0; len(moved) < 4; i++ {
 		if key := fmt.Sprint("k", i); record.Partitioner("murmur2").Partition([]byte(key), 4) != 0 {
 			moved = append(moved, key)
 		}
 	}
-	old, expiring, fresh := moved[0], moved[1], moved[2]
+	old, expiring, fresh, erased := moved[0], moved[1], moved[2], moved[3]
 	exchangeAll(t, []*Node{n}, []exchange{
 		{write + old, "a", "", 201, ""},
 		{write + expiring + "&ttl=1h", "a", "", 201, ""},
+		{"DELETE /v1/topics/t/records?key=" + erased, "", "", 202, ""},
 		{"POST /v1/topics/t/partitions", `{"count":4,"force":true}`, jsonType, 200, ""},
 		{write + old + "&ttl=1h", "x", "", 400, "partition=0"},
 		{"POST /v1/topics/t/batches?ttl=1h", `{"records":[{"key":"` + old + `","value":"x"}]}`, jsonType, 400, "partition=0"},
 		{write + old + "&close=true&expect_key_offset=0", "x", "", 400, "without a condition"},
+		{write + old + "&close=true&partition=0", "x", "", 400, "without a condition"},
 		{write + old + "&ttl=9h&partition=0", "b", "", 201, ""},
+		{"POST /v1/topics/t/batches?ttl=9h", `{"records":[{"key":"` + old + `","value":"b","partition":0}]}`, jsonType, 200, ""},
 		{write + old + "&close=true", "c", "", 201, ""},
+		{write + old + "&ttl=9h&partition=0", "x", "", 400, "would not erase"},
 		{write + old, "x", "", 409, "stream_closed"},
 		{write + fresh + "&ttl=1h", "a", "", 201, ""},
 		{write + expiring + "&ttl=9h", "b", "", 201, ""},
@@ -288,8 +312,10 @@ func TestStreamsOfMovedKeys(t *testing.T) {
 	advance(2 * time.Hour)
 	wantHistory(t, n, "t", expiring, "b")
 	wantText(t, call(t, n, "GET /v1/topics/t/records?key="+expiring, ""), 200, mayBeTruncated)
-	produce(t, n, "t?key="+fresh, "again")
-	if page := call(t, n, "GET /v1/topics/t/records?key="+fresh, "").body; bytes.Contains(page, []byte(mayBeTruncated)) {
-		t.Errorf("a history that has started again is reported as cut: %s", page)
+	for _, key := range []string{fresh, erased} {
+		produce(t, n, "t?key="+key, "again")
+		if page := call(t, n, "GET /v1/topics/t/records?key="+key, "").body; bytes.Contains(page, []byte(mayBeTruncated)) {
+			t.Errorf("a history that has started again is reported as cut: %s", page)
+		}
 	}
 }

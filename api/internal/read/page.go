@@ -24,6 +24,13 @@ type PageSink interface {
 // ReadPage delivers what is available, up to the limits. If that is nothing, or less than
 // MinBytes, it waits for more for up to Options.Wait. Records may precede an error.
 func (r *Reader) ReadPage(ctx context.Context, to PageSink) error {
+	if err := r.awaitPage(ctx, to); err != nil || ctx.Err() != nil {
+		return err
+	}
+	return r.findPassedErasures(ctx)
+}
+
+func (r *Reader) awaitPage(ctx context.Context, to PageSink) error {
 	deadline := r.engine.Now().Add(r.opts.Wait)
 	for {
 		if complete, err := r.fillPage(ctx, to); complete || err != nil || r.Done() || r.Closed() {

@@ -15,6 +15,9 @@ import (
 // streamMaxAge is how long a read that is catching up may deliver records without looking for a new erasure.
 const streamMaxAge = time.Second
 
+// markerSpread exceeds the time between the markers of one erasure in different partitions.
+const markerSpread = time.Minute
+
 // keyStream is what a leader has reported about the key of a read, for the offsets from a position on.
 type keyStream struct {
 	partition.KeyStream
@@ -88,7 +91,9 @@ func (r *Reader) resumeSkipped(ctx context.Context) {
 // findStreams asks for the state of the key in its own partitions, which a read without records reports too.
 func (r *Reader) findStreams(ctx context.Context) error {
 	for i := range r.parts {
-		if ps := &r.parts[i]; ps.limits.Erases && (ps.isHome(ps.partition) || ps.homes != nil && r.opts.Scope == OnePartition) {
+		ps := &r.parts[i]
+		ps.checkedTo = ps.next
+		if ps.limits.Erases && (ps.isHome(ps.partition) || ps.homes != nil && r.opts.Scope == OnePartition) {
 			from := &ps.next
 			if ps.reverse {
 				from = &ps.floor
@@ -99,7 +104,7 @@ func (r *Reader) findStreams(ctx context.Context) error {
 			// No cursor is left before a known marker. So a marker after a cursor has erased the earlier pages.
 			start := ps.streams[ps.partition].Start
 			r.cut = r.cut || r.opts.Cursor != "" && !r.opts.Live && r.timePos == nil && start > ps.next
-			*from = max(*from, start)
+			*from, ps.checkedTo = max(*from, min(start, ps.end)), ps.streams[ps.partition].HighWatermark
 		}
 	}
 	return nil
@@ -114,8 +119,7 @@ func (r *Reader) findStream(ctx context.Context, ps *partitionState, from int64)
 		ps.streams = map[int32]*keyStream{}
 	}
 	if known := ps.streams[ps.partition]; known != nil {
-		r.cut = r.cut || s.Start > known.Start && !r.opts.Live && known.from <= from
-		s.Start = max(s.Start, known.Start)
+		s.Start, s.ErasedAt = max(s.Start, known.Start), max(s.ErasedAt, known.ErasedAt)
 	}
 	ps.streams[ps.partition] = &keyStream{s, from, r.engine.Now()}
 	return nil
@@ -148,6 +152,21 @@ func (r *Reader) checkStream(ctx context.Context, ps *partitionState, batches []
 	return r.findStream(ctx, ps, ps.next)
 }
 
+// findPassedErasures ends a page. A long poll skips markers, and the next page could not see those.
+func (r *Reader) findPassedErasures(ctx context.Context) error {
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if ps.reverse || ps.next <= ps.checkedTo || !ps.isHome(ps.partition) || !r.engine.Broker.TopicLimits(ps.topic).Erases {
+			continue
+		}
+		if err := r.findStream(ctx, ps, ps.checkedTo); err != nil {
+			return err
+		}
+		r.cut = r.cut || r.opts.Cursor != "" && ps.erased(ps.checkedTo)
+	}
+	return nil
+}
+
 func (ps *partitionState) erased(offset int64) bool {
 	s := ps.streams[ps.partition]
 	return s != nil && offset < s.Start
@@ -174,18 +193,25 @@ func (r *Reader) MayBeTruncated() bool {
 	if !o.Query.HasKey || o.Cursor != "" && o.Order != NewestFirst || o.Offset >= 0 || o.Time >= 0 || o.startsAtTail() {
 		return r.cut
 	}
-	var expired, remains bool // each partition expires its own part of a stream
-	for i := range r.parts {
-		ps := &r.parts[i]
+	return r.cut || slices.ContainsFunc(r.parts, func(ps partitionState) bool {
 		restarted := ps.erased(ps.offsets.LogStart) // an erasure has ended what came before
-		if (ps.delivered || ps.isHome(ps.partition)) && (ps.limits.Compacted || ps.limits.WasCompacted || ps.offsets.LogStart > 0 && !restarted) {
+		return (ps.delivered || ps.isHome(ps.partition)) && (ps.limits.Compacted || ps.limits.WasCompacted || ps.offsets.LogStart > 0 && !restarted) ||
+			ps.outlivesAnotherPart()
+	})
+}
+
+// outlivesAnotherPart reports whether the partition has delivered records from before the key expired in another partition.
+func (ps *partitionState) outlivesAnotherPart() bool {
+	own := ps.streams[ps.partition]
+	if !ps.delivered || !ps.limits.Ends || own == nil {
+		return false
+	}
+	for _, other := range ps.streams {
+		if ps.oldest < other.ErasedAt && own.ErasedAt < other.ErasedAt-markerSpread.Milliseconds() {
 			return true
 		}
-		if s := ps.streams[ps.partition]; s != nil && ps.limits.Ends {
-			expired, remains = expired || restarted, remains || !restarted && s.Last != partition.NoOffset
-		}
 	}
-	return r.cut || expired && remains
+	return false
 }
 
 // seekKeyTail moves the partitions to the first of the key's last Options.Tail records.

@@ -2,6 +2,7 @@ package recordjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
@@ -47,12 +48,37 @@ func Decode(body []byte, v any) ([]byte, error) {
 	dec := json.NewDecoder(bytes.NewReader(normal))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			wrong.Field = fieldNames(reflect.TypeOf(v), wrong.Field)
+		}
 		return nil, suggestField(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return nil, trailingData()
 	}
 	return normal, nil
+}
+
+// fieldNames removes the indexes and map keys from a path in a value of type t. Released programs expect a problem's field without them.
+func fieldNames(t reflect.Type, path string) string {
+	var names []string
+	for name := range strings.SplitSeq(path, ".") {
+		for t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		switch t.Kind() {
+		case reflect.Slice, reflect.Array, reflect.Map:
+			t = t.Elem()
+		case reflect.Struct:
+			for _, f := range reflect.VisibleFields(t) {
+				if tag, _, _ := strings.Cut(f.Tag.Get("json"), ","); strings.EqualFold(cmp.Or(tag, f.Name), name) {
+					names, t = append(names, cmp.Or(tag, f.Name)), f.Type
+					break
+				}
+			}
+		}
+	}
+	return strings.Join(names, ".")
 }
 
 func trailingData() error {

@@ -68,7 +68,7 @@ func TestDecodeNormalizesOrRejects(t *testing.T) {
 		`{"a":1,"A":1}`:            "A: duplicate field (also given as a)",
 		`"7.0`:                     "the JSON document is truncated",
 		`{} {`:                     "unexpected data after the JSON document",
-		`[1.]`:                     "at byte 3: invalid character ']' after decimal point in numeric literal",
+		`[1.]`:                     "at byte 3: invalid character ']' in numeric literal",
 		`[01.0]`:                   "at byte 2: invalid character '1' after array element",
 		`{"a": 1.0, "b": x}`:       "at byte 16: invalid character 'x' looking for beginning of value",
 
@@ -80,6 +80,25 @@ func TestDecodeNormalizesOrRejects(t *testing.T) {
 		}
 		if strings.TrimSpace(string(got)) != want {
 			t.Errorf("%s: got %s, want %s", body, got, want)
+		}
+	}
+}
+
+func TestTypeErrorsNameOnlyFields(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"configs":{"retention.ms":1}}`: "configs",
+		`{"jobs":[{},{"Offset":"1"}]}`:   "jobs.offset",
+		`{"jobs":["a"]}`:                 "jobs",
+	} {
+		var v struct {
+			Configs map[string]*string `json:"configs"`
+			Jobs    *[]struct {
+				Offset int64 `json:"offset"`
+			} `json:"jobs"`
+		}
+		_, err := Decode([]byte(body), &v)
+		if p, _ := problem.From(err); p.Members.Field != want {
+			t.Errorf("%s: the field is %q, want %q", body, p.Members.Field, want)
 		}
 	}
 }

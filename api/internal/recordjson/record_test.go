@@ -88,7 +88,7 @@ func TestRecordScannerRejects(t *testing.T) {
 		{`{"valeu":"a"}`, problem.CodeUnknownField, "valeu", "did you mean value?"},
 		{`{"Value":"a"}`, problem.CodeUnknownField, "Value", "did you mean value?"},
 		{`{"value":"a","value":"b"}`, problem.CodeInvalidField, "value", "duplicate"},
-		{`{"value":1.}`, problem.CodeInvalidJSON, "value", "after decimal point"},
+		{`{"value":1.}`, problem.CodeInvalidJSON, "value", "in numeric literal"},
 		{`{"value":2024-01-01}`, problem.CodeInvalidJSON, "value", "invalid character '-'"},
 		{`{"value":truee}`, problem.CodeInvalidJSON, "value", "invalid character 'e'"},
 		{"{\"value\":[True],\"key\":\"caf\xe9\"}", problem.CodeInvalidJSON, "value", "invalid character 'T'"},

@@ -129,7 +129,7 @@ func (sp *spool) release() {
 func (sp *spool) compress() bool {
 	buf := bufpool.Get()
 	defer bufpool.Put(buf)
-	buf.B = s2.Encode(buf.B[:cap(buf.B)], sp.tail)
+	buf.B = s2.EncodeSnappy(buf.B[:cap(buf.B)], sp.tail)
 	if sp.bytes+len(buf.B) > spoolBytes || !sp.memory.charge(len(buf.B), true) {
 		return false
 	}

@@ -36,41 +36,50 @@ func (w *Writer) AllowEnd(ctx context.Context, r *Request) error {
 	case w.Broker.keys == nil || w.Broker.ends == nil && r.EndsStreams():
 		return server.ErrKeysNotUpgraded
 	case r.EndsStreams():
-		r.checkEnd = func(key []byte) error { return w.checkFormerPartitions(ctx, r, key) }
+		r.checkEnd = func(key []byte, named int32) error { return w.checkMovedKey(ctx, r, key, named) }
 		return w.Broker.ends.AllowStreams(ctx, r.Topic.ID)
 	}
 	return w.Broker.keys.AllowExpiry(ctx, r.Topic.ID)
 }
 
 // CheckEnd rejects a TTL or a Close that would reach only a part of a key's stream. It follows AllowEnd.
-func (r *Request) CheckEnd(key []byte) error {
+func (r *Request) CheckEnd(key []byte, named int32) error {
 	if r.checkEnd == nil || r.NewTopic() {
 		return nil
 	}
-	return r.checkEnd(key)
+	return r.checkEnd(key, named)
 }
 
-// checkFormerPartitions looks for records from before the key moved. A write with a condition joins
-// those records, but any other write goes to the key's current partition.
-func (w *Writer) checkFormerPartitions(ctx context.Context, r *Request, key []byte) error {
+// checkMovedKey looks for the other parts of a stream whose key has moved. A write with a condition joins the
+// key's records. Any other write goes to the named partition, or else to the key's current partition.
+func (w *Writer) checkMovedKey(ctx context.Context, r *Request, key []byte, named int32) error {
 	conditional := r.ExpectsKey() && r.Cond.Key.Check != partition.KeyOpen
-	if conditional && !r.Close || !conditional && r.TTL == 0 {
+	if conditional && !r.Close {
 		return nil
 	}
 	placed, err := w.Broker.keys.PlaceKey(r.Topic.Name, key)
-	if err != nil {
+	if err != nil || len(placed.Partitions) == 1 {
 		return err
 	}
-	const moved = "the key has records in partition %d from before the topic's partitions or partitioner changed, "
-	for _, number := range placed.Partitions[:len(placed.Partitions)-1] {
+	current, target := placed.Partitions[len(placed.Partitions)-1], named
+	if named == server.AnyPartition {
+		target = current
+	}
+	const moved = "the topic's partitions or partitioner have changed, and the key has records in partition %d, "
+	for _, number := range placed.Partitions {
+		closes := r.Close && number != current && (conditional || number == target)
+		leaves := r.TTL != 0 && !conditional && number != target
+		if !closes && !leaves {
+			continue
+		}
 		switch s, err := w.Broker.ends.KeyStream(ctx, r.Topic.Name, number, key, server.MaxOffset); {
 		case err != nil:
 			return err
-		case s.Last == partition.NoOffset, conditional && s.Closed, number == r.Partition:
-		case conditional:
-			return problem.InvalidField("key", moved+"and closing it there would not stop other writes; send close without a condition", number)
-		case !s.Expires:
-			return problem.InvalidField("key", moved+"which the ttl would not erase; send partition=%[1]d, or erase the key first", number)
+		case s.Last == partition.NoOffset:
+		case closes && !s.Closed:
+			return problem.InvalidField("key", moved+"where closing would not stop other writes; send close without a condition or a partition", number)
+		case leaves && !s.Expires:
+			return problem.InvalidField("key", moved+"which the ttl would not erase; erase the key first, or send partition=%[1]d if it has no other records", number)
 		}
 	}
 	return nil

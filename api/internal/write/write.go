@@ -118,7 +118,7 @@ type Request struct {
 	Now       func() time.Time
 	// ClusterTime is the clock from which TTL counts.
 	ClusterTime func() time.Time
-	checkEnd    func(key []byte) error // see CheckEnd
+	checkEnd    func(key []byte, named int32) error // see CheckEnd
 
 	Encoding Encoding
 	Schemas  *Schemas // required if UsesSchemas
@@ -166,7 +166,7 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		}
 	}
 	if r.EndsStreams() {
-		if err := r.CheckEnd(rec.Key); err != nil {
+		if err := r.CheckEnd(rec.Key, max(rec.Partition, r.Partition)); err != nil {
 			return err
 		}
 		rec.Headers = partition.StreamHeaders(rec.Headers)

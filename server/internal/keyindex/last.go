@@ -45,7 +45,7 @@ func (x *Index) Last(ctx context.Context, q LastQuery) ([]partition.LastRecord, 
 	return found, err
 }
 
-// LastErasures is like Last for the erasure markers of the keys. Its results have only an offset.
+// LastErasures is like Last for the erasure markers of the keys. Its results have only an offset and a timestamp.
 func (x *Index) LastErasures(ctx context.Context, q LastQuery) ([]partition.LastRecord, error) {
 	return x.search(ctx, q, true)
 }
@@ -100,7 +100,7 @@ func (s *lastSearch) hashOf(key int) uint32 {
 func (s *lastSearch) noteMarker(key int, marker *record.Record) bool {
 	erases := marker.Offset > s.found[key].Offset && record.Erases(marker, s.keys[key])
 	if erases {
-		s.set(key, &record.Header{}, &record.Record{Offset: marker.Offset})
+		s.set(key, &record.Header{MaxTimestamp: marker.Timestamp}, &record.Record{Offset: marker.Offset})
 	}
 	return erases
 }

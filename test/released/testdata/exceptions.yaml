@@ -408,6 +408,7 @@
     - "server/partition: ErrStreamClosed: new exported name"
     - "server/partition: KeyOpen: new exported name"
     - "server/partition: KeyStream.Closed: new exported name"
+    - "server/partition: KeyStream.ErasedAt: new exported name"
     - "server/partition: KeyStream.Expires: new exported name"
     - "server/partition: KeyStream.HighWatermark: new exported name"
     - "server/partition: KeyStream.Last: new exported name"

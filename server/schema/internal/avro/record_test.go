@@ -203,7 +203,7 @@ func TestInvalidPayloads(t *testing.T) {
 		{arrayOf(`"int"`), "01040200", "", "ends at byte 3, but its header says 4"},
 		{arrayOf(`"null"`), "ffffffffffffffffff01", "", "1048576 values"},
 		{arrayOf(`"int"`), strings.Repeat("0200", 10_000) + "00", "", "too many blocks"},
-		{recordOf("R", `a "string"`, "b "+arrayOf(`"null"`)), "40" + strings.Repeat("61", 32) + "824000", "b", "4096"},
+		{recordOf("R", `a "string"`, "b "+arrayOf(`"null"`)), "40" + strings.Repeat("61", 32) + "80897a00", "b", "expansion limit"},
 		{arrayOf(`"null"`), "80897a00", "", "expansion limit"},
 		{recordOf("R", "a "+arrayOf(`"int"`)), "0402", "a[1]", "ends inside"},
 	} {
