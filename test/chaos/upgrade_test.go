@@ -79,6 +79,14 @@ func buildRelease(t *testing.T, commit string) string {
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v %s", err, out)
 	}
+	// With Go 1.27, the releases' JSON library is an alias of the standard library that lacks one function.
+	number := filepath.Join(dir, "server/schema/internal/avro/number.go")
+	if source, err := os.ReadFile(number); err == nil {
+		source = []byte(strings.Replace(string(source), "github.com/go-json-experiment/json/jsontext", "encoding/json/jsontext", 1))
+		if err := os.WriteFile(number, source, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	unfinished := fmt.Sprint(bin, ".", os.Getpid()) // another checkout may be building it too
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", unfinished, "./server/chronik")
 	build.Dir = dir

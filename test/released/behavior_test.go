@@ -107,6 +107,11 @@ func (r release) sdk(t *testing.T, client string, released []string) string {
 
 func (r release) python(t *testing.T, released ...string) results {
 	dir, report := r.sdk(t, "python", released), filepath.Join(t.TempDir(), "report.xml")
+	// A parameter of one test is a private function for Python 3.10. Without it, the whole file would fail to load.
+	file := filepath.Join(dir, "tests/test_asyncio.py")
+	source, err := os.ReadFile(file)
+	must(t, err)
+	must(t, os.WriteFile(file, []byte(strings.Replace(string(source), ", runtime.resolve_in_task]", "]", 1)), 0o600))
 	out, err := run(t, dir, "./run", "test", "--junit-xml", report)
 	return readJUnit(t, report, out, err)
 }
