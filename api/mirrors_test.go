@@ -95,6 +95,7 @@ func TestMirrorRoutes(t *testing.T) {
 		{"PUT /m", settings + "}", "", server.ErrSourceUnavailable, 503, "put m [k:9092] hunter2 true false", "source_unavailable"},
 		{"PUT /m", settings + "}", `"etag"`, nil, 400, "", "If-None-Match"},
 		{"PUT /m", `{"source_password":hunter2}`, "", nil, 400, "", "at byte 19: invalid JSON;"},
+		{"PUT /m", `{"source_password":"hunter\user2"}`, "", nil, 400, "", "invalid JSON;"},
 		{"PUT /m", `{"source_password":["hunter2"]}`, "", nil, 400, "", "expected a string"},
 		{"PUT /m", `{"source_pasword":"hunter2"}`, "", nil, 400, "", "source_password"},
 		{"DELETE /m", "", "", nil, 204, "delete m", ""},

@@ -154,8 +154,8 @@ func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err != nil {
 		if p, ok := errors.AsType[*problem.Error](err); ok && in.secrets {
-			if position, _, quotes := strings.Cut(p.Detail, "invalid character"); quotes {
-				p.Detail = position + "invalid JSON; put strings in double quotes, and escape their quotes, backslashes and line breaks"
+			if position, _, quotes := strings.Cut(p.Detail, ": "); quotes && strings.HasPrefix(position, "at byte ") {
+				p.Detail = position + ": invalid JSON; put strings in double quotes, and escape their quotes, backslashes and line breaks"
 			}
 		}
 		return err

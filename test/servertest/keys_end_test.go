@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -69,8 +70,8 @@ func TestClosedStreams(t *testing.T) {
 		{one + "k&expect_key_offset=1", "x", "", 409, "stream_closed"},
 		{"POST /v1/transactions", `{"produce":[{"topic":"chats","key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
 		{many, `{"records":[{"key":"other","value":"x"},{"key":"k","value":"x"}]}`, jsonType, 409, "stream_closed"},
-		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"offset":4`},
-		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"offset":3`},
+		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"duplicate":false`},
+		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, `"duplicate":true`},
 		{many, mixed, jsonType + "|Idempotency-Key: mixed", 207, "stream_closed"},
 		{many, `{"records":[{"key":"k","value":"x"},{"key":"k","value":"x"}]}`, jsonType + "|Idempotency-Key: closed", 409, "stream_closed"},
 		{one + "other&header=chronik-closed:true", "1", "", 201, ""},
@@ -304,6 +305,7 @@ func TestStreamsOfMovedKeys(t *testing.T) {
 		{write + old + "&close=true", "c", "", 201, ""},
 		{write + old + "&ttl=9h&partition=0", "x", "", 400, "would not erase"},
 		{write + old, "x", "", 409, "stream_closed"},
+		{write + fresh + "&close=true&partition=0", "x", "", 400, "without a condition"},
 		{write + fresh + "&ttl=1h", "a", "", 201, ""},
 		{write + expiring + "&ttl=9h", "b", "", 201, ""},
 		{"PATCH /v1/topics/t", `{"configs":{"chronik.key.ttl.ms":"864000000"}}`, patch, 200, "two streams"},
@@ -317,5 +319,27 @@ func TestStreamsOfMovedKeys(t *testing.T) {
 		if page := call(t, n, "GET /v1/topics/t/records?key="+key, "").body; bytes.Contains(page, []byte(mayBeTruncated)) {
 			t.Errorf("a history that has started again is reported as cut: %s", page)
 		}
+	}
+}
+
+func TestStreamedReadReportsAnErasure(t *testing.T) {
+	parallel(t)
+	clock, advance := movableClock()
+	n := Start(t, clock, NoSync())
+	create(t, n, `{"name":"t","partitions":1}`)
+	skipFirstPurge(t, n, "t")
+	for range 64 { // more than the connection buffers
+		produce(t, n, "t?key=k", strings.Repeat("x", 512<<10))
+	}
+	resp, err := http.Get(n.URL + "/v1/topics/t/records?key=k&format=ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	requestErasure(t, n, "t/records?key=k")
+	advance(2 * time.Second) // a read looks for erasures once a second
+	body, err := io.ReadAll(resp.Body)
+	if !bytes.Contains(body, []byte(mayBeTruncated)) {
+		t.Errorf("a cut read ends as complete: %s, %v", body[max(len(body)-300, 0):], err)
 	}
 }

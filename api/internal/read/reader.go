@@ -110,13 +110,13 @@ type partitionState struct {
 
 	// autoReset is set if the engine chose next (earliest, a tail, a new partition): if a trim
 	// passes it, it moves to the log start without an error. The first fetch clears it.
-	autoReset bool
-	reportGap bool  // such a move is a Gap, because next came from a cursor
-	skipped   bool  // it is offline, and a read by key does without it
-	exhausted bool  // it had no records for the current page
-	delivered bool  // at least one record
-	oldest    int64 // the lowest timestamp of those records
-	checkedTo int64 // the key's erasures below this offset were known when the read began
+	autoReset      bool
+	reportGap      bool  // such a move is a Gap, because next came from a cursor
+	skipped        bool  // it is offline, and a read by key does without it
+	exhausted      bool  // it had no records for the current page
+	delivered      bool  // at least one record
+	lowest, oldest int64 // the lowest offset and timestamp of those records
+	checkedTo      int64 // the key's erasures below this offset were known when the read began
 
 	schemasKnownTo int64 // search: the records below it were written before the decoder's last Refresh
 	scanTo         int64 // read by key: fetches below it return the records of all keys, see forwardIterator.denseEnd
@@ -228,10 +228,10 @@ func (r *Reader) deliver(to Sink, ps *partitionState, rec *record.Record) bool {
 	if r.group != nil {
 		r.group.noteRun(ps, rec.Offset)
 	}
-	if !ps.delivered || rec.Timestamp < ps.oldest {
-		ps.oldest = rec.Timestamp
+	if !ps.delivered {
+		ps.delivered, ps.lowest, ps.oldest = true, rec.Offset, rec.Timestamp
 	}
-	ps.delivered = true
+	ps.lowest, ps.oldest = min(ps.lowest, rec.Offset), min(ps.oldest, rec.Timestamp)
 	r.recordsLeft--
 	size, more := to.Emit(ps.topic.Name, ps.partition, rec)
 	r.bytesLeft -= int64(size)

@@ -103,7 +103,7 @@ func (r *Reader) findStreams(ctx context.Context) error {
 			}
 			// No cursor is left before a known marker. So a marker after a cursor has erased the earlier pages.
 			start := ps.streams[ps.partition].Start
-			r.cut = r.cut || r.opts.Cursor != "" && !r.opts.Live && r.timePos == nil && start > ps.next
+			r.cut = r.cut || r.opts.Cursor != "" && !r.opts.Live && r.timePos == nil && start > ps.next && !ps.done()
 			*from, ps.checkedTo = max(*from, min(start, ps.end)), ps.streams[ps.partition].HighWatermark
 		}
 	}
@@ -160,6 +160,7 @@ func (r *Reader) findPassedErasures(ctx context.Context) error {
 			continue
 		}
 		if err := r.findStream(ctx, ps, ps.checkedTo); err != nil {
+			r.cut = true // a page with records is sent despite an error
 			return err
 		}
 		r.cut = r.cut || r.opts.Cursor != "" && ps.erased(ps.checkedTo)
@@ -190,6 +191,9 @@ func (r *Reader) Closed() bool {
 // MayBeTruncated reports whether a read of a key's whole history may lack the first records.
 func (r *Reader) MayBeTruncated() bool {
 	o := &r.opts
+	if !o.Live && slices.ContainsFunc(r.parts, func(ps partitionState) bool { return ps.delivered && ps.erased(ps.lowest) }) {
+		return true
+	}
 	if !o.Query.HasKey || o.Cursor != "" && o.Order != NewestFirst || o.Offset >= 0 || o.Time >= 0 || o.startsAtTail() {
 		return r.cut
 	}

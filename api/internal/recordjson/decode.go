@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -216,6 +217,10 @@ func jsonProblem(err error) error {
 	switch {
 	case errors.As(err, &syntax):
 		return problem.Errorf(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset-1, syntax.Error())
+	case errors.As(err, &typ) && typ.Type == reflect.TypeFor[time.Time]():
+		return problem.Errorf(problem.CodeInvalidJSON, "%s: expected a time in RFC 3339 format, in quotes", typ.Field)
+	case errors.As(err, &typ) && typ.Type == reflect.TypeFor[[]byte]() && typ.Value == "string":
+		return problem.Errorf(problem.CodeInvalidJSON, "%s: the string is not valid base64", typ.Field)
 	case errors.As(err, &typ):
 		field := typ.Field
 		if field == "" {

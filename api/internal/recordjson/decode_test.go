@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
@@ -99,6 +100,19 @@ func TestTypeErrorsNameOnlyFields(t *testing.T) {
 		_, err := Decode([]byte(body), &v)
 		if p, _ := problem.From(err); p.Members.Field != want {
 			t.Errorf("%s: the field is %q, want %q", body, p.Members.Field, want)
+		}
+	}
+}
+
+func TestTimesAndBase64AreExplained(t *testing.T) {
+	for body, want := range map[string]string{`{"at":1}`: "RFC 3339", `{"data":"!"}`: "base64"} {
+		var v struct {
+			At   time.Time `json:"at"`
+			Data []byte    `json:"data"`
+		}
+		_, err := Decode([]byte(body), &v)
+		if p, _ := problem.From(err); p.Code != problem.CodeInvalidJSON || !strings.Contains(p.Detail, want) {
+			t.Errorf("%s: %v, want %s", body, err, want)
 		}
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -44,9 +46,11 @@ func decodeBody(body []byte, into any) error {
 	switch wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); {
 	case !ok:
 		return badRequest("The body is invalid: %.200s.", err)
+	case wrong.Type == reflect.TypeFor[json.Number](): // package json does not name such a field
+		return badRequest(`The fields "id" and "version" must be numbers, not a JSON %.40s.`, wrong.Value)
 	case wrong.Field == "":
 		return badRequest("The body must be a JSON object.")
-	case wrong.Field == "schema":
+	case strings.EqualFold(wrong.Field, "schema"):
 		return badRequest(`The field "schema" must be a string with the schema's text. To build the body: jq -Rs '{schema: .}' FILE`)
 	default:
 		return badRequest("The field %q cannot be a JSON %.40s.", wrong.Field, wrong.Value)

@@ -50,11 +50,11 @@ func (r *Request) CheckEnd(key []byte, named int32) error {
 	return r.checkEnd(key, named)
 }
 
-// checkMovedKey looks for the other parts of a stream whose key has moved. A write with a condition joins the
-// key's records. Any other write goes to the named partition, or else to the key's current partition.
+// checkMovedKey looks for the other parts of a stream whose key has moved. A write goes to the named partition.
+// Otherwise it joins the key's records if it has a condition, or else goes to the key's current partition.
 func (w *Writer) checkMovedKey(ctx context.Context, r *Request, key []byte, named int32) error {
-	conditional := r.ExpectsKey() && r.Cond.Key.Check != partition.KeyOpen
-	if conditional && !r.Close {
+	joins := r.ExpectsKey() && r.Cond.Key.Check != partition.KeyOpen && named == server.AnyPartition
+	if joins && !r.Close {
 		return nil
 	}
 	placed, err := w.Broker.keys.PlaceKey(r.Topic.Name, key)
@@ -65,21 +65,21 @@ func (w *Writer) checkMovedKey(ctx context.Context, r *Request, key []byte, name
 	if named == server.AnyPartition {
 		target = current
 	}
-	const moved = "the topic's partitions or partitioner have changed, and the key has records in partition %d, "
+	const moved = "the topic's partitions or partitioner have changed, so the key has moved, and "
 	for _, number := range placed.Partitions {
-		closes := r.Close && number != current && (conditional || number == target)
-		leaves := r.TTL != 0 && !conditional && number != target
+		closes := r.Close && number != current && (joins || number == target)
+		leaves := r.TTL != 0 && !joins && number != target
 		if !closes && !leaves {
 			continue
 		}
 		switch s, err := w.Broker.ends.KeyStream(ctx, r.Topic.Name, number, key, server.MaxOffset); {
 		case err != nil:
 			return err
-		case s.Last == partition.NoOffset:
+		case s.Last == partition.NoOffset && number != target:
 		case closes && !s.Closed:
-			return problem.InvalidField("key", moved+"where closing would not stop other writes; send close without a condition or a partition", number)
+			return problem.InvalidField("key", moved+"closing it in partition %d would not stop other writes; send close without a condition or a partition", number)
 		case leaves && !s.Expires:
-			return problem.InvalidField("key", moved+"which the ttl would not erase; erase the key first, or send partition=%[1]d if it has no other records", number)
+			return problem.InvalidField("key", moved+"the ttl would not erase its records in partition %d; erase the key first, or send partition=%[1]d if it has no other records", number)
 		}
 	}
 	return nil

@@ -1,6 +1,6 @@
 """The web process: a signup enqueues a mail."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from chronik import Client
 from flask import Flask, request
@@ -15,7 +15,7 @@ def create_app() -> Flask:
     def signup() -> tuple[str, int]:
         match request.get_json():
             case {"email": str(email)} if "@" in email:
-                mails.write({"email": email, "subject": "Welcome", "signed_up_at": datetime.now(timezone.utc)})
+                mails.write({"email": email, "subject": "Welcome", "signed_up_at": datetime.now(UTC)})
                 return "", 202
         return 'expected {"email": "ADDRESS"}\n', 400
 
