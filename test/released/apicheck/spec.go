@@ -21,13 +21,13 @@ func specChanges(released, current string) ([]string, error) {
 		}
 		specs[i] = spec
 	}
-	d, sources, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), specs[0], specs[1])
+	d, err := diff.GetFromSpecInfo(diff.NewConfig(), specs[0], specs[1])
 	if err != nil {
 		return nil, fmt.Errorf("compare %s with %s: %w", released, current, err)
 	}
 	var changes []string
 	english := checker.NewDefaultLocalizer()
-	for _, c := range checker.CheckBackwardCompatibilityUntilLevel(checker.NewConfig(checker.GetAllChecks()), d, sources, checker.INFO) {
+	for _, c := range checker.CheckBackwardCompatibilityUntilLevel(checker.NewConfig(checker.GetAllChecks()), d, checker.INFO) {
 		if breaksClients(c) {
 			where := strings.TrimSpace(specFile + " " + c.GetOperation() + " " + c.GetPath())
 			changes = append(changes, where+": "+c.GetUncolorizedText(english))

@@ -13,7 +13,10 @@ export const IdentityContext = createContext(/** @type {UI.Identity} */ (undefin
 
 export const useIdentity = () => useContext(IdentityContext);
 
-/** @type {(identity: UI.Identity) => identity is API.Login & {principal: `User:${string}`}} */
+/**
+ * @param {UI.Identity} identity
+ * @returns {identity is API.Login & {principal: `User:${string}`}}
+ */
 export const isAuthenticated = (identity) => identity !== undefined && identity.principal !== 'User:ANONYMOUS';
 export const isAdmin = (/** @type {UI.Identity} */ identity) =>
   isAuthenticated(identity) && identity.roles.includes('admin') && !identity.token;
