@@ -63,7 +63,7 @@ func TestSimulatedMutations(t *testing.T) {
 	if os.Getenv("SIM_SEEDS") == "" {
 		t.Skip("runs many seeds: make sim")
 	}
-	for m, from := range map[Mutation]uint64{{ResumesAnyChain: true}: 125, {IgnoresPurges: true}: 30} {
+	for m, from := range map[Mutation]uint64{{ResumesAnyChain: true}: 1171, {IgnoresPurges: true}: 116} {
 		err := simulate(t, m, from, 1000)
 		if t.Logf("%+v: %v", m, err); err == nil {
 			t.Error("it was not noticed")

@@ -56,7 +56,7 @@ func TestSimulatedTiering(t *testing.T) {
 		t.Fatal(err)
 	}
 	if from == 0 && seeds >= 100 && c.fenced == 0 { // it is rare; search with SIM_FROM if the simulator changes
-		const deposedSeeds = 58
+		const deposedSeeds = 70
 		more, err := simulateTiering(Mutation{}, deposedSeeds, 2)
 		if c.fenced = more.fenced; err != nil {
 			t.Fatal(err)
