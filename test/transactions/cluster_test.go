@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // Three nodes carry requests out, and any of them is lost at any step, the
@@ -79,8 +80,14 @@ func TestRequestsSurviveNodes(t *testing.T) {
 	}
 	w := &world{TB: t, ctx: ctx, n: c.Nodes[2]}
 	w.reads(everywhere("first", "order-0", "order-1", "order-2", "order-3")...)
-	yes, err := c.Nodes[1].Node().Transactions().Knows(ctx, []txn.Open{{ProducerID: 0, Partition: txn.Partition{Topic: "t"}}})
-	if err != nil || yes[0] {
-		t.Errorf("something is open still: %v %v", yes, err)
+	// A new coordinator sends the markers of a decided transaction again, and knows the transaction until they are stored.
+	wait.UntilState(t, "the end of all transactions", func() (bool, any) {
+		yes, err := c.Nodes[1].Node().Transactions().Knows(ctx, []txn.Open{{ProducerID: 0, Partition: txn.Partition{Topic: "t"}}})
+		return err == nil && !yes[0], fmt.Sprint(yes, err)
+	})
+	for _, n := range c.Nodes {
+		if abortedIn(t, n.Node().Registry(), "timeout") > 0 {
+			t.Error("only a timeout has ended a transaction")
+		}
 	}
 }
