@@ -162,9 +162,10 @@ type usage struct {
 }
 
 // What a recovered cluster may hold beyond a new one: connections between nodes that are
-// opened on first use, and caches.
+// opened on first use, and caches. Each of the 6 directions between nodes can open a connection for calls with 4
+// goroutines, and another for Raft with 2. Watches of partitions and the tickers of shards add up to 12.
 const (
-	extraGoroutines = 30
+	extraGoroutines = 6*(4+2) + 12
 	extraHeap       = 48 << 20
 )
 
