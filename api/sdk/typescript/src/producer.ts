@@ -298,7 +298,8 @@ export class Producer {
     if (full || this.#flushes.size > 0 || this.#closed) {
       send();
     } else {
-      this.#timer = setTimeout(send, Math.min(batch.openedAt + this.#lingerMs - performance.now(), 2 ** 31 - 1));
+      const leftMs = Math.max(batch.openedAt + this.#lingerMs - performance.now(), 0); // Node.js warns of a negative delay.
+      this.#timer = setTimeout(send, Math.min(leftMs, 2 ** 31 - 1));
     }
   }
 

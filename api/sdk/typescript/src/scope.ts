@@ -27,7 +27,7 @@ export class Scope {
   /** Starts the timer, or starts it again. */
   abortAfter(ms: number, reason?: () => unknown): void {
     this.stopTimer();
-    if (!this.signal.aborted) this.#timer = setTimeout(() => this.abort(reason?.()), Math.min(ms, maxDelayMs));
+    if (!this.signal.aborted) this.#timer = setTimeout(() => this.abort(reason?.()), Math.min(Math.max(ms, 0), maxDelayMs));
   }
 
   stopTimer(): void {
