@@ -105,11 +105,11 @@ func TestDrainAndRemove(t *testing.T) {
 	if diff := cmp.Diff([][]NodeID{{1, 3, 4}, {3, 1, 4}}, assignment(t, b, "t")); diff != "" {
 		t.Error(diff)
 	}
-	m.refuse = raft.ErrNoController
+	m.setRefusal(raft.ErrNoController)
 	if err := b.RemoveNode(t.Context(), 2); !errors.Is(err, raft.ErrNoController) {
 		t.Errorf("the metadata group fails: %v", err)
 	}
-	m.refuse = nil
+	m.setRefusal(nil)
 	if err := b.RemoveNode(t.Context(), 2); err != nil || !cmp.Equal(m.removed, []NodeID{2, 2}) {
 		t.Errorf("a removal that failed half-way: %v, removed %v", err, m.removed)
 	}
@@ -253,7 +253,7 @@ func TestMoveController(t *testing.T) {
 	if err := b.MoveController(t.Context(), 2); err != nil || m.controller != 2 {
 		t.Errorf("%d, %v", m.controller, err)
 	}
-	m.refuse = raft.ErrNoController
+	m.setRefusal(raft.ErrNoController)
 	if err := b.MoveController(t.Context(), 2); !errors.Is(err, raft.ErrNoController) {
 		t.Error(err)
 	}

@@ -68,6 +68,13 @@ func (m *soleMeta) setVoters(voters ...NodeID) {
 	m.voters = voters
 }
 
+// setRefusal takes the lock because the broker's goroutines call Quorum.
+func (m *soleMeta) setRefusal(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.refuse = err
+}
+
 func (m *soleMeta) Quorum(context.Context) (raft.Quorum, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
