@@ -2605,6 +2605,10 @@ paths:
 
         The request can also acknowledge earlier records, with the fields of the `ack` operation. They are applied first.
         If receiving then fails, the response has their results and no records, and the next request gets the error.
+
+
+        The request header `Log-Worker` names the worker in its jobs and in the queue's activity, in up to 128 bytes. It defaults to the
+        client's IP address.
       requestBody:
         required: true
         content:
@@ -2785,6 +2789,141 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/cancel:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: cancelJobs
+      tags: [queues]
+      summary: Cancel selected jobs
+      description: >-
+        Cancels the selected jobs, as the request for one job does. Without a body, it applies to all unfinished jobs. A request
+        without `jobs` needs Delete on the queue's group, like a purge. Repeat the request until `next_page_token` is absent.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueJobSelection'}
+            example: {state: delayed, where: json.total > 6000}
+      responses:
+        '200':
+          description: The jobs are changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJobsChanged'}
+              example: {changed: 3}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/deliver-now:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: deliverJobsNow
+      tags: [queues]
+      summary: Make selected jobs due now
+      description: >-
+        Ends the delay or the backoff of the selected jobs. Without a body, it applies to all delayed jobs. Repeat the request
+        until `next_page_token` is absent.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueJobSelection'}
+            example: {state: delayed, where: json.total > 6000}
+      responses:
+        '200':
+          description: The jobs are changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJobsChanged'}
+              example: {changed: 3}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/activity:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: describeQueueActivity
+      tags: [queues]
+      summary: Get a queue's workers and recent throughput
+      description: Each node keeps its part of this data in memory, so a restart loses that part of the history.
+      responses:
+        '200':
+          description: The workers and the history.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueActivity'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: listJobs
+      tags: [queues]
+      summary: List or search a queue's jobs
+      description: >-
+        Lists jobs with their records, one partition after another, each from its oldest job. Dead jobs are listed as by
+        `listDeadLetters`. A page can be short or empty, so continue until `next_page_token` is absent.
+      parameters:
+        - name: state
+          in: query
+          description: >-
+            `waiting`, `delayed`, `locked`, `retrying` or `dead`. `retrying` selects the waiting and delayed jobs whose last
+            delivery has failed. Defaults to all waiting, delayed and locked jobs.
+          schema: {type: string}
+        - {$ref: '#/components/parameters/Where'}
+        - {$ref: '#/components/parameters/Value'}
+        - name: limit
+          in: query
+          description: Maximum number of jobs per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 1024}
+      responses:
+        '200':
+          description: A page of jobs.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJobList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}:
     parameters:
       - {$ref: '#/components/parameters/QueueName'}
@@ -2796,8 +2935,16 @@ paths:
       tags: [queues]
       summary: Get the state of a job
       description: >-
-        Returns what has happened to one record in this queue. Like the other requests for one job, it gets 409
-        `in_transaction` while an open transaction hides the record from the queue.
+        Returns what has happened to one record in this queue, with its result if the queue keeps results. Like the other
+        requests for one job, it gets 409 `in_transaction` while an open transaction hides the record from the queue.
+      parameters:
+        - name: wait
+          in: query
+          description: >-
+            How long to wait for the job to end, in seconds or as a duration such as `500ms`. At most 60 seconds. After that
+            time, or if the node shuts down, the response has the job's current state.
+          schema: {type: string, pattern: '^[0-9.]+(ns|us|µs|ms|s|m)?$', maxLength: 20}
+        - {$ref: '#/components/parameters/TopicId'}
       responses:
         '200':
           description: The job.
@@ -4530,12 +4677,12 @@ paths:
       tags: [security]
       summary: Create a signed URL
       description: >-
-        Returns an expiring URL that allows one operation on a topic without credentials, from any origin. Each use is
+        Returns an expiring URL that allows one operation on a topic or a job without credentials, from any origin. Each use is
         authorized as the caller, and counts toward the caller's quotas. The cluster does not store the URL. It ends
         early if the caller's API token is revoked, or, without a token, if the user's sessions are.
 
 
-        The URL is that of `readTopic`, `readPartition`, `getKey`, `produceRecord` or `produceToPartition`, with the
+        The URL is that of `readTopic`, `readPartition`, `getKey`, `produceRecord`, `produceToPartition` or `describeJob`, with the
         additional query parameters `expires` and `signature`. Its holder may add parameters that do not widen its scope,
         such as `from`, `cursor` and `format`.
       requestBody:
@@ -7317,14 +7464,15 @@ components:
       additionalProperties: false
       required: [topic]
       properties:
-        topic: {type: string, description: The topic. It need not exist yet.}
+        topic: {type: string, description: 'The topic. It need not exist yet, except for `get_job`.'}
         operation:
           type: string
-          enum: [read, follow, get_key, write]
+          enum: [read, follow, get_key, write, get_job]
           description: >-
             `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has
             `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic.
-            `write` allows writing single records.
+            `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`,
+            and reading its state, progress, result and last error.
         partition: {type: integer, format: int32, minimum: 0, description: Allow only this partition.}
         key: {type: string, minLength: 1, description: Allow only the records with this key. A write gets this key.}
         where:
@@ -7358,6 +7506,8 @@ components:
           minimum: 1
           maximum: 316224000
           description: The URL's lifetime, in seconds. Defaults to an hour.
+        queue: {type: string, description: 'For `get_job`, the queue.'}
+        offset: {type: integer, format: int64, minimum: 0, description: "For `get_job`, the offset of the job's record."}
     SignedURL:
       type: object
       required: [url, path, expires_at]
@@ -8329,6 +8479,22 @@ components:
           description: >-
             `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in
             its partition are done or dead.
+        priority:
+          type: [string, 'null']
+          description: >-
+            `none` (the default) or `topics`. With `topics`, the jobs of a topic are delivered only while the topics before it in
+            `topics` have no job to deliver. A request that turns this on for several topics must also have `topics`.
+        latest_per_key:
+          type: [boolean, 'null']
+          description: If true, a waiting or delayed job is skipped once its partition has a later job with its key. Defaults to false.
+        result_ttl_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 1000
+          maximum: 31622400000
+          description: >-
+            How long the result of an accepted job is kept, in milliseconds. Results are stored in the topic that has the queue's
+            name followed by `.results`. Defaults to null, which keeps no results.
         paused:
           type: [boolean, 'null']
           description: >-
@@ -8486,6 +8652,9 @@ components:
           type: string
           description: The user whose permission and quota apply to dead letters. Absent if none is known, or with the topic.
         ordering: {type: string}
+        priority: {type: string, description: '`topics`, which are then in the order of their priority. Absent if there is no priority.'}
+        latest_per_key: {type: boolean, description: Absent if false.}
+        result_ttl_ms: {type: integer, format: int64, description: Absent if the queue keeps no results.}
         paused: {type: boolean}
         where: {type: string, description: Absent if the queue delivers all records.}
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
@@ -8565,8 +8734,8 @@ components:
     QueueBlocked:
       type: string
       description: >-
-        `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it
-        holds records whose dead letters cannot be written. Absent if nothing is blocked.
+        `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed`
+        if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
     QueueList:
       type: object
       required: [queues]
@@ -8626,7 +8795,12 @@ components:
           type: array
           maxItems: 1000
           items: {type: string}
-          description: The receipts of records that are done.
+          description: The receipts of records that are done. An element can also be an object as in `accept_results`.
+        accept_results:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueAccept'}
+          description: Further elements of `accept`, for clients whose types allow only strings there.
         release:
           type: array
           maxItems: 1000
@@ -8691,6 +8865,10 @@ components:
         delivery: {type: integer, format: int32, description: 'The number of deliveries, including this one.'}
         receipt: {type: string, description: Acknowledges this delivery on any node.}
         timeout_ms: {type: integer, format: int64, description: "The queue's time limit for this delivery, if it has one."}
+        max_result_bytes:
+          type: integer
+          format: int32
+          description: The size limit of this job's result, as compact JSON. Absent if the queue keeps no results.
         alone:
           type: boolean
           description: >-
@@ -8705,7 +8883,12 @@ components:
           type: array
           maxItems: 1000
           items: {type: string}
-          description: The receipts of records that are done.
+          description: The receipts of records that are done. An element can also be an object as in `accept_results`.
+        accept_results:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueAccept'}
+          description: Further elements of `accept`, for clients whose types allow only strings there.
         release:
           type: array
           maxItems: 1000
@@ -8722,6 +8905,15 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: '#/components/schemas/QueuePostpone'}
+    QueueAccept:
+      type: object
+      description: A record that is done, with its result.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        result: {description: 'Any JSON value of up to 256 KiB. The first accept of a job decides its result. Defaults to null.'}
+        result_error: {type: string, description: 'Why the worker cannot send the result, instead of `result`. A long text is truncated.'}
     QueueRelease:
       type: object
       description: A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
@@ -8777,6 +8969,7 @@ components:
           maximum: 43200000
           description: How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
         start: {type: boolean, description: Set to true before you run a record that has `alone`.}
+        progress: {description: 'Any JSON value of up to 1 KiB, which the job shows while this lock lasts. A change of the leader clears it.'}
     QueueAckResults:
       type: object
       required: [results, failed]
@@ -8793,8 +8986,11 @@ components:
         receipt: {type: string}
         status:
           type: string
-          description: "`ok`, `expired` if the worker no longer holds the record, or `error`."
+          description: >-
+            `ok`, `expired` if the worker no longer holds the record, `result_rejected` if the record is accepted without the
+            result that was sent, or `error`.
         error: {$ref: '#/components/schemas/Problem'}
+        result_error: {type: string, description: Why the result was rejected.}
     QueueRedriven:
       type: object
       required: [redriven]
@@ -8821,6 +9017,33 @@ components:
           description: If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
         where: {type: string, description: An expression as in a search of the queue's dead letters.}
         page_token: {type: string, maxLength: 1024, description: Continues a request with the same `where`.}
+    QueueJobSelection:
+      type: object
+      description: Selects jobs either with `jobs`, or with `state` and `where` as a list of jobs does.
+      additionalProperties: false
+      properties:
+        jobs:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueJobID'}
+          description: If one of them does not exist, the request fails and changes nothing. Jobs that the change does not apply to stay as they are.
+        state: {type: string, description: A state as in a list of jobs.}
+        where: {type: string, description: An expression as in a list of jobs.}
+        page_token: {type: string, maxLength: 1024, description: Continues a request with the same `state` and `where`.}
+    QueueJobsChanged:
+      type: object
+      required: [changed]
+      properties:
+        changed: {type: integer, format: int64, description: The number of jobs that this request has changed.}
+        next_page_token:
+          type: string
+          description: Present if a search has not reached its end. Repeat the request with it as `page_token`.
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
     QueueJobID:
       type: object
       description: A record in one of the queue's topics.
@@ -8842,8 +9065,8 @@ components:
           type: string
           description: >-
             `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the
-            queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer
-            knows how.
+            queue's start, does not match `where`, exceeded `max_age_ms`, or has a later job with `latest_per_key`), or `done` if it
+            has ended and the queue no longer knows how.
         detail: {type: string, description: 'Why the job is skipped, or what else it waits for, such as its key.'}
         deliveries:
           type: integer
@@ -8852,12 +9075,60 @@ components:
         redrives: {type: integer, format: int32, description: How often the job was redriven or resent. Absent if never.}
         due_at: {type: string, format: date-time, description: When a delayed job becomes due.}
         locked_until: {type: string, format: date-time, description: When the lock of a locked job expires.}
+        worker: {type: string, description: The worker that holds a locked job.}
+        started_at: {type: string, format: date-time, description: When that worker received the job.}
+        progress: {description: What that worker has last reported with a renewal.}
+        result: {description: "The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`."}
+        result_error:
+          type: string
+          description: Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired.
         last_error: {type: string, description: 'The reason of the latest failed delivery, truncated to 256 bytes.'}
         last_error_at: {type: string, format: date-time}
         last_traceback: {type: string, description: 'The traceback of that failure, if the worker sent one and it is still kept.'}
         record:
           $ref: '#/components/schemas/Record'
-          description: Present in a list of dead letters, unless the record can no longer be read.
+          description: Present in a list of jobs, unless the record can no longer be read.
+    QueueJobList:
+      type: object
+      required: [jobs]
+      properties:
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/QueueJob'}
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    QueueActivity:
+      type: object
+      required: [workers, history]
+      properties:
+        workers:
+          type: array
+          items: {$ref: '#/components/schemas/QueueWorker'}
+          description: Up to 1,000 workers that hold jobs, wait for a job, or have asked for one in the last 30 seconds, sorted by name.
+        history:
+          type: array
+          items: {$ref: '#/components/schemas/QueueMinute'}
+          description: The last 60 minutes, oldest first. The last element is the current minute.
+        incomplete: {type: boolean, description: 'True if a node did not respond, so that its workers and counts are missing.'}
+    QueueWorker:
+      type: object
+      required: [name, locked]
+      properties:
+        name: {type: string, description: "The header `Log-Worker`, an IP address, the client ID of a Kafka consumer, or the node that sends a webhook."}
+        locked: {type: integer, format: int64, description: The number of jobs that it holds.}
+    QueueMinute:
+      type: object
+      required: [time, completed, failed]
+      properties:
+        time: {type: string, format: date-time, description: The start of the minute.}
+        completed: {type: integer, format: int64, description: The jobs that were accepted.}
+        failed: {type: integer, format: int64, description: 'The deliveries that failed, whether or not a retry followed.'}
     QueueDeadLetters:
       type: object
       required: [jobs]

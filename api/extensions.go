@@ -39,6 +39,7 @@ type extensions struct {
 	damage       damageHandler     // if nil, the cluster's description and its recovery leave damaged records out
 	copies       stateCopier       // if nil, a queue's state_from is rejected
 	eraser       keyEraser         // if nil, the routes of erasures respond with 404
+	controls     jobControls       // if nil, jobs cannot be awaited, listed or changed in bulk
 }
 
 type electionPlanner interface {
@@ -124,7 +125,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, b, q, b}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, t, q, q, s, b, b, b, b, q, b, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -150,5 +151,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.resizes, _ = d.Broker.(topicResizer)
 	e.copies, _ = d.Queues.(stateCopier)
 	e.eraser, _ = d.Broker.(keyEraser)
+	e.controls, _ = d.Queues.(jobControls)
 	return e
 }

@@ -66,9 +66,10 @@ func auditedSettings(s *queue.Settings) []auditedSetting {
 	}
 	whereOwner := deref(s.WhereOwner).Principal
 	return []auditedSetting{
-		plain("topics", strings.Join(s.Topics, ",")), plain("from", startText(s.From)), plain("lock_ms", s.Lock.Milliseconds()),
+		plain("topics", strings.Join(listedTopics(s), ",")), plain("from", startText(s.From)), plain("lock_ms", s.Lock.Milliseconds()),
 		plain("max_deliveries", s.MaxDeliveries), plain("max_locked", s.MaxLocked), plain("backoff_ms", millisOf(s.Backoff)),
 		plain("timeout_ms", s.Timeout.Milliseconds()), plain("max_age_ms", s.MaxAge.Milliseconds()),
+		plain("result_ttl_ms", s.ResultTTL.Milliseconds()), plain("priority", cmp.Or(priorityText(s), priorityNone)), plain("latest_per_key", s.LatestPerKey),
 		concealed("dead_letter_topic", s.DeadLetterTopic, s.DeadLetterTopic),
 		concealed("dead_letter_owner", letterLogin, letterOwner.Principal),
 		plain("ordering", orderingText(s.OrderByKey)), plain("paused", s.Paused),

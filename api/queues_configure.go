@@ -127,7 +127,7 @@ func (s *Server) configureQueue(
 	attempt := func(current *queue.Settings) (_ queue.Settings, err error) {
 		before = current
 		if after, err = change(current); err == nil {
-			err = s.authorizeSettings(who, current, &after)
+			err = s.authorizeSettings(who, req.name, current, &after)
 		}
 		if was := deref(current); after.DeadLetterTopic == "" {
 			after.DeadLetterOwner = nil
@@ -164,7 +164,7 @@ func (s *Server) configureQueue(
 			return result, err
 		}
 	}
-	err = s.chargeDeadLetterTopic(ctx, mutations, deref(before), &after, func() (err error) {
+	err = s.chargeOwnTopics(ctx, mutations, req.name, deref(before), &after, func() (err error) {
 		if planned.source != nil {
 			result.queue, result.created, err = s.ext.copies.ConfigureFrom(ctx, req.name, req.stateFrom, attempt)
 		} else {
@@ -221,13 +221,18 @@ func (s *Server) isLockedOut(o *queue.Owner) bool {
 }
 
 // authorizeSettings checks the permissions for a change of settings. current is nil for a new queue.
-func (s *Server) authorizeSettings(who *auth.Identity, current, next *queue.Settings) error {
+func (s *Server) authorizeSettings(who *auth.Identity, name string, current, next *queue.Settings) error {
 	before := deref(current)
 	if err := s.requireQueueTopics(who, before.Topics); err != nil {
 		return err
 	}
 	for _, topic := range next.Topics {
 		if err := s.authz.Require(who, auth.Read, authz.Topic(topic)); err != nil {
+			return err
+		}
+	}
+	if redirectsResults(&before, next) {
+		if err := s.authz.Require(who, auth.Write, authz.Topic(queue.ResultTopic(name))); err != nil {
 			return err
 		}
 	}
@@ -245,6 +250,11 @@ func (s *Server) authorizeSettings(who *auth.Identity, current, next *queue.Sett
 // redirectsDeadLetters reports whether a change lets other records reach a dead-letter topic.
 func redirectsDeadLetters(before, after *queue.Settings) bool {
 	return after.DeadLetterTopic != "" && (after.DeadLetterTopic != before.DeadLetterTopic || !sameTopics(before.Topics, after.Topics))
+}
+
+// redirectsResults reports whether a change sets the retention of the results topic, or lets other results reach it.
+func redirectsResults(before, after *queue.Settings) bool {
+	return after.ResultTTL > 0 && (after.ResultTTL != before.ResultTTL || !sameTopics(before.Topics, after.Topics))
 }
 
 // sameTopics reports whether two lists without duplicates have the same names, in any order.
@@ -282,20 +292,26 @@ func (s *Server) validateQueue(
 	return missing, s.queues.Validate(ctx, name, *after)
 }
 
-// chargeDeadLetterTopic runs configure, and charges the partitions of a dead-letter topic that it creates.
-func (s *Server) chargeDeadLetterTopic(
-	ctx context.Context, m *quota.Mutations, before queue.Settings, after *queue.Settings, configure func() error,
+// chargeOwnTopics runs configure, and charges the partitions of the topics for dead letters and results that it creates.
+func (s *Server) chargeOwnTopics(
+	ctx context.Context, m *quota.Mutations, name string, before queue.Settings, after *queue.Settings, configure func() error,
 ) error {
-	topic := after.DeadLetterTopic
-	if !redirectsDeadLetters(&before, after) {
+	var missing []string
+	if _, err := s.broker.Topic(after.DeadLetterTopic); err != nil && redirectsDeadLetters(&before, after) {
+		missing = append(missing, after.DeadLetterTopic)
+	}
+	if _, err := s.broker.Topic(queue.ResultTopic(name)); err != nil && redirectsResults(&before, after) {
+		missing = append(missing, queue.ResultTopic(name))
+	}
+	if len(missing) == 0 {
 		return configure()
 	}
-	if _, err := s.broker.Topic(topic); err == nil {
-		return configure()
-	}
-	return m.Apply(ctx, 1, func() (int32, error) {
+	return m.Apply(ctx, int32(len(missing)), func() (created int32, _ error) {
 		err := configure()
-		t, _ := s.broker.Topic(topic) // it has no partitions if it was not created
-		return t.Partitions, err
+		for _, topic := range missing {
+			t, _ := s.broker.Topic(topic) // it has no partitions if it was not created
+			created += t.Partitions
+		}
+		return created, err
 	})
 }

@@ -20,6 +20,12 @@ const (
 	orderingKey  = "key"
 )
 
+// The values of the setting "priority".
+const (
+	priorityNone   = "none"
+	priorityTopics = "topics"
+)
+
 // queueListJSON is schema QueueList.
 type queueListJSON struct {
 	Queues        []queueJSON `json:"queues"`
@@ -41,6 +47,9 @@ type queueJSON struct {
 	DeadLetterTopic **string       `json:"dead_letter_topic,omitempty"`
 	DeadLetterOwner string         `json:"dead_letter_owner,omitempty"`
 	Ordering        string         `json:"ordering"`
+	Priority        string         `json:"priority,omitempty"`
+	LatestPerKey    bool           `json:"latest_per_key,omitempty"`
+	ResultTTLMs     int64          `json:"result_ttl_ms,omitempty"`
 	Paused          bool           `json:"paused"`
 	Where           string         `json:"where,omitempty"`
 	RateLimit       *rateLimitJSON `json:"rate_limit,omitempty"`
@@ -89,10 +98,11 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 	set := &q.Settings
 	hidden := func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) }
 	out := queueJSON{
-		Name: q.Name, Topics: slices.DeleteFunc(append([]string{}, set.Topics...), hidden), From: startText(set.From),
+		Name: q.Name, Topics: slices.DeleteFunc(append([]string{}, listedTopics(set)...), hidden), From: startText(set.From),
 		LockMs: set.Lock.Milliseconds(), MaxDeliveries: set.MaxDeliveries, MaxLocked: set.MaxLocked, BackoffMs: millisOf(set.Backoff),
 		Ordering: orderingText(set.OrderByKey), Paused: set.Paused, CreatedAt: q.CreatedAt.UTC(), Partitions: []queuePartitionJSON{},
 		Where: set.Where, TimeoutMs: set.Timeout.Milliseconds(), MaxAgeMs: set.MaxAge.Milliseconds(),
+		Priority: priorityText(set), LatestPerKey: set.LatestPerKey, ResultTTLMs: set.ResultTTL.Milliseconds(),
 		NeedsOwner:      s.isLockedOut(set.DeadLetterOwner) || s.isLockedOut(set.WhereOwner) || set.Push != nil && s.isLockedOut(set.Push.RunsAs()),
 		HasKafkaConfigs: set.ReadUncommitted || len(set.KafkaConfigs) > 0,
 	}
@@ -130,7 +140,7 @@ func (s *Server) mayReadJobs(who *auth.Identity, queue, topic string) bool {
 // A handler's reason can start in the same way, so the pattern must not match any free text.
 var failureKind = regexp.MustCompile(`^(where fails for offset \d+|where cannot be applied to offset \d+ yet|` +
 	`cannot (read|write the dead letter of) offset \d+|the endpoint responded with \d{3}|the endpoint did not respond|` +
-	`cannot connect to the endpoint|the lock expired|the consumer left|the job exceeded the queue's (timeout|max_age)_ms|` +
+	`cannot store results|cannot connect to the endpoint|the lock expired|the consumer left|the job exceeded the queue's (timeout|max_age)_ms|` +
 	`(released|rejected) by the worker|retention would delete the record before it is due|` +
 	`nothing is delivered while the rate limit cannot be checked)`)
 
@@ -190,6 +200,22 @@ func startText(start queue.Start) string {
 		return time.UnixMilli(start.Time).UTC().Format(time.RFC3339Nano)
 	}
 	return fromEarliest
+}
+
+// listedTopics returns the topics in the order in which a client must send them to keep the settings.
+func listedTopics(s *queue.Settings) []string {
+	if len(s.TopicOrder) > 0 {
+		return s.TopicOrder
+	}
+	return s.Topics
+}
+
+// priorityText is empty for the default, which an older node would reject if a client sent it back.
+func priorityText(s *queue.Settings) string {
+	if s.ByPriority {
+		return priorityTopics
+	}
+	return ""
 }
 
 func orderingText(byKey bool) string {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -54,12 +55,23 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 	if rc.queue, rc.warnings, err = s.queueToReceiveFrom(r, who, name, body.Topics, body.Acks); err != nil {
 		return err
 	}
+	rc.request.Worker = workerOf(r)
+	admitResults(rc.account, rc.queue, rc.request.Acks)
 	// After acknowledgements, an error is left to the next request: a problem would say that nothing was applied.
 	if err := rc.receiveWithinBudget(r.Context(), middleware.Memory(w)); err != nil && len(rc.results) == 0 {
 		return err
 	}
 	rc.respond(w, r, body.Value)
 	return nil
+}
+
+// workerOf returns the name of a worker, which is only shown.
+func workerOf(r *http.Request) string {
+	if name := r.Header["Log-Worker"]; len(name) > 0 && name[0] != "" {
+		return name[0]
+	}
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return cmp.Or(host, r.RemoteAddr)
 }
 
 // queueToReceiveFrom finds or creates a queue, and checks that the caller may read its topics.
@@ -173,7 +185,13 @@ func (rc *receiver) lock(ctx context.Context, request queue.ReceiveRequest) (err
 // lockIfAllowed is lock under the caller's quota, for as long as the caller has the permissions.
 func (rc *receiver) lockIfAllowed(ctx context.Context) error {
 	request := rc.request
-	if delay := rc.account.Wait(auth.ConsumerByteRate); delay > 0 {
+	kind, delay := auth.ConsumerByteRate, rc.account.Wait(auth.ConsumerByteRate)
+	if rc.queue.Settings.ResultTTL > 0 { // Further jobs would write further results.
+		if writing := rc.account.Charge(auth.ProducerByteRate, 0); writing > delay {
+			kind, delay = auth.ProducerByteRate, writing
+		}
+	}
+	if delay > 0 {
 		if len(request.Acks) > 0 { // locks must not expire because of a quota
 			rc.results, request.Acks = rc.s.queues.Ack(ctx, rc.queue, request.Acks), nil
 		}
@@ -181,7 +199,7 @@ func (rc *receiver) lockIfAllowed(ctx context.Context) error {
 			if rc.retryAfter = delay; len(rc.results) == 0 { // a rejected request costs nothing
 				rc.account.Charge(auth.RequestRate, -1)
 			}
-			return quota.Exceeded(auth.ConsumerByteRate, delay)
+			return quota.Exceeded(kind, delay)
 		}
 		if err := rc.s.pause(ctx, rc.authFor(rc.group()), delay, nil); err != nil {
 			return err
@@ -263,7 +281,7 @@ func (rc *receiver) returnRecords(ctx context.Context, from int) {
 
 func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, form recordjson.ValueForm) {
 	setReadHeaders(w.Header())
-	pg := page{out: rc.s.newAckResponse(w, rc.results)}
+	pg := page{out: rc.s.newAckResponse(w, rc.request.Acks, rc.results)}
 	defer pg.out.Release()
 	buf := pg.out.Buf
 	buf.B = append(buf.B, `{"records":[`...)

@@ -38,6 +38,9 @@ type queueSettingsJSON struct {
 	BackoffMs       []*int64          `json:"backoff_ms"`
 	DeadLetterTopic *string           `json:"dead_letter_topic"`
 	Ordering        *string           `json:"ordering"`
+	Priority        *string           `json:"priority"`
+	LatestPerKey    *bool             `json:"latest_per_key"`
+	ResultTTLMs     *int64            `json:"result_ttl_ms"`
 	Paused          *bool             `json:"paused"`
 	Where           *string           `json:"where"`
 	RateLimit       *rateLimitJSON    `json:"rate_limit"`
@@ -192,6 +195,12 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if err := cmp.Or(rejectZeroLimit("timeout_ms", c.TimeoutMs), rejectZeroLimit("max_age_ms", c.MaxAgeMs)); err != nil {
 		return s, err
 	}
+	if c.ResultTTLMs != nil && *c.ResultTTLMs == 0 {
+		return s, problem.InvalidField("result_ttl_ms", "is 0: use a number of milliseconds, or null to keep no results")
+	}
+	if err := c.applyPriority(&s); err != nil {
+		return s, err
+	}
 	if c.nulls["dead_letter_topic"] {
 		defaults.DeadLetterTopic = ""
 	} else if current != nil && s.DeadLetterTopic != "" && c.hidden(s.DeadLetterTopic) {
@@ -201,6 +210,8 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	merge(&s.Lock, durationOf(c.LockMs), c.resets("lock_ms"), defaults.Lock)
 	merge(&s.Timeout, durationOf(c.TimeoutMs), c.resets("timeout_ms"), 0)
 	merge(&s.MaxAge, durationOf(c.MaxAgeMs), c.resets("max_age_ms"), 0)
+	merge(&s.ResultTTL, durationOf(c.ResultTTLMs), c.resets("result_ttl_ms"), 0)
+	merge(&s.LatestPerKey, c.LatestPerKey, c.resets("latest_per_key"), false)
 	merge(&s.MaxDeliveries, c.MaxDeliveries, c.resets("max_deliveries"), defaults.MaxDeliveries)
 	merge(&s.MaxLocked, c.MaxLocked, c.resets("max_locked"), defaults.MaxLocked)
 	merge(&s.Backoff, durationsOf(c.BackoffMs), c.resets("backoff_ms"), defaults.Backoff)
@@ -227,6 +238,24 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	}
 	s.Push, err = c.applyPush(s.Push)
 	return s, err
+}
+
+// applyPriority follows the change of the topics. Only a queue with a priority remembers their order.
+func (c *settingsChange) applyPriority(s *queue.Settings) error {
+	byTopics, err := parseChoice("priority", priorityNone, priorityTopics, c.Priority)
+	if err != nil {
+		return err
+	}
+	merge(&s.ByPriority, byTopics, c.resets("priority"), false)
+	switch {
+	case !s.ByPriority:
+		s.TopicOrder = nil
+	case c.Topics != nil:
+		s.TopicOrder = c.Topics
+	case len(s.TopicOrder) == 0 && len(s.Topics) > 1:
+		return problem.InvalidField("priority", "needs the order of the topics; also send topics, with the most urgent topic first")
+	}
+	return nil
 }
 
 // rejectZeroLimit rejects a limit that the catalog would take for none.

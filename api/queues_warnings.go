@@ -57,7 +57,7 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 		return nil
 	}
 	records := ages.newer.of("existing record")
-	if !ages.newer.partial && (c.after.Where != "" || c.after.MaxAge > 0 || s.broker.TopicLimits(t).Compacted) {
+	if !ages.newer.partial && (c.after.Where != "" || c.after.MaxAge > 0 || c.after.LatestPerKey || s.broker.TopicLimits(t).Compacted) {
 		records = "up to " + records
 	}
 	text := fmt.Sprintf("queue %s will deliver %s of topic %s", problem.Quote(c.name), records, topic)
@@ -91,7 +91,7 @@ func (s *Server) existingRecordsWarning(ctx context.Context, who *auth.Identity,
 
 // skipsMore reports whether a queue may have skipped jobs that a queue with the other settings would deliver.
 func skipsMore(s, other *queue.Settings) bool {
-	return s.Where != "" && s.Where != other.Where || s.MaxAge > 0 && (other.MaxAge == 0 || other.MaxAge > s.MaxAge)
+	return s.LatestPerKey && !other.LatestPerKey || s.Where != "" && s.Where != other.Where || s.MaxAge > 0 && (other.MaxAge == 0 || other.MaxAge > s.MaxAge)
 }
 
 // finishedAmong counts the newer records that a queue has finished. It omits those before the queue's start.
@@ -108,8 +108,12 @@ func (b *backlog) finishedAmong(t server.Topic, ages *recordAges) (n int64) {
 func (s *Server) copyWarning(ctx context.Context, who *auth.Identity, c queueChange, topic string) (warnings []string) {
 	name, source, before := problem.Quote(c.name), problem.Quote(c.source.Name), &c.source.Settings
 	if skipsMore(before, c.after) {
-		warnings = append(warnings, fmt.Sprintf("queue %s has another where or max_age_ms, and queue %s will not deliver the records of topic %s that it has skipped",
+		warnings = append(warnings, fmt.Sprintf("queue %s has another where, max_age_ms or latest_per_key, and queue %s will not deliver the records of topic %s that it has skipped",
 			source, name, topic))
+	}
+	if before.ResultTTL > 0 {
+		warnings = append(warnings, fmt.Sprintf("queue %s does not get the results of queue %s in topic %s; keep that queue for as long as clients need them",
+			name, source, topic))
 	}
 	for _, b := range s.measureQueues(ctx, who, topic, func(q *queue.Queue) bool { return q.ID == c.source.ID }) {
 		var running amount
@@ -132,9 +136,19 @@ func (s *Server) backlogWarnings(ctx context.Context, who *auth.Identity, c queu
 	q, before, after, name := c.before, &c.before.Settings, c.after, problem.Quote(c.name)
 	removed := addedTopics(after, before)
 	moved := len(removed) < len(before.Topics) && (c.triesToMove || after.From != before.From)
-	if len(removed) == 0 && !moved && after.Where == before.Where && after.MaxAge == before.MaxAge &&
+	if after.ResultTTL < before.ResultTTL {
+		discarded := "all its results"
+		if after.ResultTTL > 0 {
+			discarded = "the results that are older than " + spanText(after.ResultTTL)
+		}
+		warnings = append(warnings, fmt.Sprintf("queue %s discards %s", name, discarded))
+	}
+	if before.ByPriority && !after.ByPriority && len(before.Topics) > 1 {
+		warnings = append(warnings, fmt.Sprintf("queue %s no longer delivers the jobs of topic %s first", name, listedTopics(before)[0]))
+	}
+	if len(removed) == 0 && !moved && after.LatestPerKey == before.LatestPerKey && after.Where == before.Where && after.MaxAge == before.MaxAge &&
 		after.OrderByKey == before.OrderByKey && after.DeadLetterTopic == before.DeadLetterTopic {
-		return nil
+		return warnings
 	}
 	status := s.queues.Status(ctx, q)[0]
 	for _, topic := range removed {
@@ -159,6 +173,9 @@ func (s *Server) settingWarnings(ctx context.Context, who *auth.Identity, c queu
 	has := fmt.Sprintf("queue %s has %s", problem.Quote(c.name), b.jobs.of("unfinished job"))
 	if b.jobs.possible() && after.Where != "" && after.Where != before.Where {
 		warnings = append(warnings, has+", and permanently skips those that do not match the new where")
+	}
+	if b.jobs.possible() && after.LatestPerKey && !before.LatestPerKey {
+		warnings = append(warnings, has+", and permanently skips those whose key has a later job")
 	}
 	tooOld := func(p queue.PartitionStatus) bool {
 		return p.Unavailable || p.Oldest != 0 && s.now().Sub(time.UnixMilli(p.Oldest)) > after.MaxAge

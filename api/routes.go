@@ -59,10 +59,11 @@ func (s *Server) routes() []route {
 		describeGroup = authz.OnGroup(auth.Describe).And("shows only the topics that the user may describe")
 		commits       = authz.OnGroup(auth.Read).And("Read on the topics")
 		works         = authz.OnGroup(auth.Read).And("Read on the queue's topics")
-		configures    = authz.OnGroup(auth.Read).And("Read on the old and new topics; Write on the dead-letter topic if it or the topics change")
-		schedules     = anyUser.And("Write on the schedule's topic")
-		reschedules   = anyUser.And("Write on the old and the new topic; Create on the topic or the cluster if the request creates the topic")
-		ownAccount    = anyUser.Strictly().And("the `admin` role to act for another user")
+		configures    = authz.OnGroup(auth.Read).And("Read on the old and new topics; Write on the dead-letter topic if it or the topics change, " +
+			"and on the results topic if result_ttl_ms or the topics change")
+		schedules   = anyUser.And("Write on the schedule's topic")
+		reschedules = anyUser.And("Write on the old and the new topic; Create on the topic or the cluster if the request creates the topic")
+		ownAccount  = anyUser.Strictly().And("the `admin` role to act for another user")
 
 		noInput   = params()
 		noFields  = optionalBody[struct{}]()
@@ -72,7 +73,10 @@ func (s *Server) routes() []route {
 		onKey     = []string{request.IfMatch, request.IfNoneMatch}
 		oneRecord = input{maxBody: s.limits.MaxRecordBytes, appends: true, retry: deduplicated, conditions: onKey}
 		batches   = input{maxBody: s.limits.MaxBatchBytes, appends: true, isStream: isStreamedBatch, retry: deduplicated, conditions: onKey}
-		restores  = raw.upTo(maxRestoreBytes)
+		// A worker that sends a result beyond its limit must still be able to accept the job.
+		workerBody = raw.upTo(max(s.limits.MaxBatchBytes, s.limits.MaxControlBytes)).retried(leased)
+		selection  = optionalBody[selectionJSON]().retried(replayed)
+		restores   = raw.upTo(maxRestoreBytes)
 	)
 	return []route{
 		{"GET /openapi.json", s.openapi, authz.Access{Public: true}, raw},
@@ -146,13 +150,17 @@ func (s *Server) routes() []route {
 		{"DELETE " + queue, s.withQueues(s.deleteQueue), authz.OnGroup(auth.Delete), noInput.retried(replayed)},
 		{
 			"POST " + queue + "/receive", s.withQueues(s.receiveFromQueue),
-			works.And(works.Note + "; Write on the dead-letter topic if the request creates the queue"), raw.retried(leased),
+			works.And(works.Note + "; Write on the dead-letter topic if the request creates the queue"), workerBody,
 		},
-		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, raw.retried(leased)},
+		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, workerBody},
 		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, optionalBody[redriveJSON]().retried(replayed)},
 		{"POST " + queue + "/purge", s.withQueues(s.purgeQueue), authz.OnGroup(auth.Delete).And(works.Note), optionalBody[purgeJSON]().retried(replayed)},
 		{"GET " + queue + "/dead-letters", s.withQueues(s.listDeadLetters), works, params("where", "value", "limit", "page_token")},
-		{"GET " + job, s.withQueues(s.describeJob), works, noInput},
+		{"POST " + queue + "/cancel", s.withJobControls(s.cancelJobs), works.And(works.Note + "; Delete on the group unless the request names the jobs"), selection},
+		{"POST " + queue + "/deliver-now", s.withJobControls(s.deliverJobsNow), works, selection},
+		{"GET " + queue + "/activity", s.withJobControls(s.describeQueueActivity), works, noInput},
+		{"GET " + queue + "/jobs", s.withJobControls(s.listJobs), works, params("state", "where", "value", "limit", "page_token")},
+		{"GET " + job, s.withQueues(s.describeJob), works.AlsoSigned(), params("wait", "topic_id").withoutTimeout()},
 		{"POST " + job + "/cancel", s.withQueues(s.cancelJob), works, noFields.retried(replayed)},
 		{"POST " + job + "/deliver-now", s.withQueues(s.deliverJobNow), works, noFields.retried(replayed)},
 		{"POST " + job + "/resend", s.withQueues(s.resendJob), works, noFields.retried(replayed)},
@@ -260,7 +268,7 @@ func (s *Server) routes() []route {
 
 		{
 			"POST /v1/signed-urls", handle(s.signURL),
-			anyUser.And("Read or Write on the topic, also at each use of the URL"), jsonBody[signedURLSpecJSON]().retried(reissued),
+			anyUser.And("Read or Write on the topic, and for a job also Read on its queue's group and topics; the same at each use of the URL"), jsonBody[signedURLSpecJSON]().retried(reissued),
 		},
 
 		{"GET /v1/acls", g.ListACLs, authz.OnCluster(auth.Describe).Strictly(), aclFilter},

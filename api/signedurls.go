@@ -8,8 +8,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
@@ -20,6 +22,7 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/search"
 )
 
@@ -29,6 +32,7 @@ const (
 	signFollow = "follow" // read, with the format that EventSource expects
 	signGetKey = "get_key"
 	signWrite  = "write"
+	signGetJob = "get_job"
 )
 
 const (
@@ -47,6 +51,8 @@ type signedURLSpecJSON struct {
 	IdempotencyHeader *string  `json:"idempotency_header"`
 	SuccessStatus     *int     `json:"success_status"`
 	ExpiresInSeconds  *int64   `json:"expires_in_seconds"`
+	Queue             *string  `json:"queue"`
+	Offset            *int64   `json:"offset"`
 }
 
 type signedURLJSON struct {
@@ -83,6 +89,11 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := s.authz.Require(who, op, authz.Topic(spec.Topic)); err != nil {
 		return err
 	}
+	if spec.Operation == signGetJob {
+		if err := s.scopeToJob(w, r, &spec, &scope); err != nil {
+			return err
+		}
+	}
 	if spec.SuccessStatus != nil && s.checkStatus != nil {
 		if err := s.checkStatus(r.Context()); err != nil {
 			return problem.InvalidField("success_status", "%v", err)
@@ -116,13 +127,31 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// scopeToJob fixes the id of the topic, because a topic that is created again has other jobs at the same offsets.
+func (s *Server) scopeToJob(w http.ResponseWriter, r *http.Request, spec *signedURLSpecJSON, scope *signedurl.Scope) error {
+	if err := s.authz.Require(middleware.Identity(w), auth.Read, auth.Resource{Type: auth.Group, Name: *spec.Queue}); err != nil {
+		return err
+	}
+	reads := func(q *queue.Queue) bool { return slices.Contains(q.Settings.Topics, spec.Topic) }
+	q, err := s.queueForJobs(w, r, *spec.Queue, reads)
+	if err != nil {
+		return err
+	} else if !reads(q) {
+		return problem.InvalidField("topic", "is not one of the topics of queue %s", problem.Quote(q.Name))
+	}
+	t, err := s.broker.Topic(spec.Topic)
+	scope.Path = fmt.Sprintf("/v1/queues/%s/jobs/%s/%d/%d", url.PathEscape(q.Name), t.Name, *spec.Partition, *spec.Offset)
+	scope.Fixed.Set("topic_id", uuid.UUID(t.ID).String())
+	return err
+}
+
 // warnings names the restrictions that are null, as after a failed lookup in the caller. They are
 // not rejected, because some JSON encoders send null for every field that is not set. Nor is U+FFFD, which a key may really have.
 func (b *signedURLSpecJSON) warnings(nulls map[string]bool) (warnings []string) {
 	if strings.Contains(deref(b.Key)+deref(b.Where), "\uFFFD") {
 		warnings = append(warnings, "key or where has U+FFFD, which replaces bytes that are not UTF-8; a URL cannot be signed for a binary key")
 	}
-	if b.Operation == signGetKey { // it requires a key, and takes no other restriction
+	if b.Operation == signGetKey || b.Operation == signGetJob { // they require their restrictions, and take no others
 		return nil
 	}
 	warn := func(field, allows string) {
@@ -145,10 +174,20 @@ func (b *signedURLSpecJSON) check(maxKeyBytes int) error {
 	if err := server.CheckTopicName(b.Topic); err != nil {
 		return err
 	}
-	reads, getsKey := b.Operation == signRead || b.Operation == signFollow, b.Operation == signGetKey
+	reads, getsKey, getsJob := b.Operation == signRead || b.Operation == signFollow, b.Operation == signGetKey, b.Operation == signGetJob
 	switch {
-	case !reads && !getsKey && b.Operation != signWrite:
-		return problem.InvalidField("operation", "expected read, follow, get_key or write, got %s", problem.Quote(b.Operation))
+	case !reads && !getsKey && !getsJob && b.Operation != signWrite:
+		return problem.InvalidField("operation", "expected read, follow, get_key, get_job or write, got %s", problem.Quote(b.Operation))
+	case !getsJob && (b.Queue != nil || b.Offset != nil):
+		return problem.InvalidField("operation", "must be get_job, because only that operation has a queue and an offset")
+	case getsJob && deref(b.Queue) == "":
+		return problem.InvalidField("queue", "is required for get_job")
+	case getsJob && b.Partition == nil:
+		return problem.InvalidField("partition", "is required for get_job")
+	case getsJob && (b.Offset == nil || *b.Offset < 0 || *b.Offset > server.MaxOffset):
+		return problem.InvalidField("offset", "is required for get_job: expected an integer from 0 to %d", server.MaxOffset)
+	case getsJob && b.Key != nil:
+		return problem.InvalidField("key", "does not apply to get_job, because the offset selects the job")
 	case b.ExpiresInSeconds != nil && (*b.ExpiresInSeconds < 1 || *b.ExpiresInSeconds > maxSignedSeconds):
 		return problem.InvalidField("expires_in_seconds", "expected 1 to %d (ten years)", maxSignedSeconds)
 	case b.Partition != nil && *b.Partition < 0:

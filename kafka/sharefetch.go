@@ -373,6 +373,7 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	found, err := f.k.queues.Leader.AcquireBatches(ctx, f.session.partition(r.sharePart), queue.AcquireRequest{
 		Member: f.session.holder, MaxRecords: int(f.req.MaxRecords) - f.records, MaxBytes: room,
 		WholeBatches: f.req.ShareAcquireMode == acquireWholeBatches, HoldsRecords: f.bytes > 0,
+		Worker: f.call.clientID + "@" + hostOf(f.call.frame.c.nc),
 	})
 	switch {
 	case ctx.Err() != nil && (errors.Is(err, shard.ErrLoading) || errors.Is(err, ctx.Err())):

@@ -603,6 +603,7 @@ func (e ProblemOutcome) Valid() bool {
 // Defines values for SignedURLSpecOperation.
 const (
 	SignedURLSpecOperationFollow SignedURLSpecOperation = "follow"
+	SignedURLSpecOperationGetJob SignedURLSpecOperation = "get_job"
 	SignedURLSpecOperationGetKey SignedURLSpecOperation = "get_key"
 	SignedURLSpecOperationRead   SignedURLSpecOperation = "read"
 	SignedURLSpecOperationWrite  SignedURLSpecOperation = "write"
@@ -612,6 +613,8 @@ const (
 func (e SignedURLSpecOperation) Valid() bool {
 	switch e {
 	case SignedURLSpecOperationFollow:
+		return true
+	case SignedURLSpecOperationGetJob:
 		return true
 	case SignedURLSpecOperationGetKey:
 		return true
@@ -3288,7 +3291,7 @@ type ProducerBackup struct {
 type Queue struct {
 	BackoffMs []int64 `json:"backoff_ms"`
 
-	// Blocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+	// Blocked `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 	Blocked *QueueBlocked `json:"blocked,omitempty"`
 
 	// ChangedSecrets Only with `validate_only`: the fields of the request, such as `push.secret` or `push.headers.X-Key`, that differ from the stored ones. The audit log records each such response.
@@ -3319,7 +3322,10 @@ type Queue struct {
 
 	// Incomplete True if some partitions are unavailable. The counts then cover only the others.
 	Incomplete *bool `json:"incomplete,omitempty"`
-	LockMs     int64 `json:"lock_ms"`
+
+	// LatestPerKey Absent if false.
+	LatestPerKey *bool `json:"latest_per_key,omitempty"`
+	LockMs       int64 `json:"lock_ms"`
 
 	// Locked Records that a worker holds.
 	Locked int64 `json:"locked"`
@@ -3341,11 +3347,17 @@ type Queue struct {
 	Partitions *[]QueuePartition `json:"partitions,omitempty"`
 	Paused     bool              `json:"paused"`
 
+	// Priority `topics`, which are then in the order of their priority. Absent if there is no priority.
+	Priority *string `json:"priority,omitempty"`
+
 	// Push Push delivery, or null if it is off.
 	Push *QueuePush `json:"push,omitempty"`
 
 	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+
+	// ResultTtlMs Absent if the queue keeps no results.
+	ResultTtlMs *int64 `json:"result_ttl_ms,omitempty"`
 
 	// TimeoutMs Absent if there is no limit.
 	TimeoutMs *int64   `json:"timeout_ms,omitempty"`
@@ -3361,14 +3373,28 @@ type Queue struct {
 	Where *string `json:"where,omitempty"`
 }
 
+// QueueAccept A record that is done, with its result.
+type QueueAccept struct {
+	Receipt string `json:"receipt"`
+
+	// Result Any JSON value of up to 256 KiB. The first accept of a job decides its result. Defaults to null.
+	Result interface{} `json:"result,omitempty"`
+
+	// ResultError Why the worker cannot send the result, instead of `result`. A long text is truncated.
+	ResultError *string `json:"result_error,omitempty"`
+}
+
 // QueueAck defines model for QueueAck.
 type QueueAck struct {
-	// Accept The receipts of records that are done.
-	Accept   *[]string        `json:"accept,omitempty"`
-	Postpone *[]QueuePostpone `json:"postpone,omitempty"`
-	Reject   *[]QueueReject   `json:"reject,omitempty"`
-	Release  *[]QueueRelease  `json:"release,omitempty"`
-	Renew    *[]QueueRenew    `json:"renew,omitempty"`
+	// Accept The receipts of records that are done. An element can also be an object as in `accept_results`.
+	Accept *[]string `json:"accept,omitempty"`
+
+	// AcceptResults Further elements of `accept`, for clients whose types allow only strings there.
+	AcceptResults *[]QueueAccept   `json:"accept_results,omitempty"`
+	Postpone      *[]QueuePostpone `json:"postpone,omitempty"`
+	Reject        *[]QueueReject   `json:"reject,omitempty"`
+	Release       *[]QueueRelease  `json:"release,omitempty"`
+	Renew         *[]QueueRenew    `json:"renew,omitempty"`
 }
 
 // QueueAckResult defines model for QueueAckResult.
@@ -3377,7 +3403,10 @@ type QueueAckResult struct {
 	Error   *Problem `json:"error,omitempty"`
 	Receipt string   `json:"receipt"`
 
-	// Status `ok`, `expired` if the worker no longer holds the record, or `error`.
+	// ResultError Why the result was rejected.
+	ResultError *string `json:"result_error,omitempty"`
+
+	// Status `ok`, `expired` if the worker no longer holds the record, `result_rejected` if the record is accepted without the result that was sent, or `error`.
 	Status string `json:"status"`
 }
 
@@ -3390,7 +3419,19 @@ type QueueAckResults struct {
 	Results []QueueAckResult `json:"results"`
 }
 
-// QueueBlocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+// QueueActivity defines model for QueueActivity.
+type QueueActivity struct {
+	// History The last 60 minutes, oldest first. The last element is the current minute.
+	History []QueueMinute `json:"history"`
+
+	// Incomplete True if a node did not respond, so that its workers and counts are missing.
+	Incomplete *bool `json:"incomplete,omitempty"`
+
+	// Workers Up to 1,000 workers that hold jobs, wait for a job, or have asked for one in the last 30 seconds, sorted by name.
+	Workers []QueueWorker `json:"workers"`
+}
+
+// QueueBlocked `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 type QueueBlocked = string
 
 // QueueDeadLetters defines model for QueueDeadLetters.
@@ -3428,14 +3469,29 @@ type QueueJob struct {
 	LockedUntil *time.Time `json:"locked_until,omitempty"`
 	Offset      Offset     `json:"offset"`
 	Partition   int32      `json:"partition"`
-	Record      *Record    `json:"record,omitempty"`
+
+	// Progress What that worker has last reported with a renewal.
+	Progress interface{} `json:"progress,omitempty"`
+	Record   *Record     `json:"record,omitempty"`
 
 	// Redrives How often the job was redriven or resent. Absent if never.
 	Redrives *int32 `json:"redrives,omitempty"`
 
-	// State `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how.
+	// Result The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`.
+	Result interface{} `json:"result,omitempty"`
+
+	// ResultError Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired.
+	ResultError *string `json:"result_error,omitempty"`
+
+	// StartedAt When that worker received the job.
+	StartedAt *time.Time `json:"started_at,omitempty"`
+
+	// State `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, exceeded `max_age_ms`, or has a later job with `latest_per_key`), or `done` if it has ended and the queue no longer knows how.
 	State string `json:"state"`
 	Topic string `json:"topic"`
+
+	// Worker The worker that holds a locked job.
+	Worker *string `json:"worker,omitempty"`
 }
 
 // QueueJobID A record in one of the queue's topics.
@@ -3445,11 +3501,66 @@ type QueueJobID struct {
 	Topic     string `json:"topic"`
 }
 
+// QueueJobList defines model for QueueJobList.
+type QueueJobList struct {
+	// Failed The number of records that this request skipped because `where` could not be evaluated.
+	Failed *int64 `json:"failed,omitempty"`
+
+	// FirstFailure The first skipped record and the reason.
+	FirstFailure *string    `json:"first_failure,omitempty"`
+	Jobs         []QueueJob `json:"jobs"`
+
+	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+}
+
+// QueueJobSelection Selects jobs either with `jobs`, or with `state` and `where` as a list of jobs does.
+type QueueJobSelection struct {
+	// Jobs If one of them does not exist, the request fails and changes nothing. Jobs that the change does not apply to stay as they are.
+	Jobs *[]QueueJobID `json:"jobs,omitempty"`
+
+	// PageToken Continues a request with the same `state` and `where`.
+	PageToken *string `json:"page_token,omitempty"`
+
+	// State A state as in a list of jobs.
+	State *string `json:"state,omitempty"`
+
+	// Where An expression as in a list of jobs.
+	Where *string `json:"where,omitempty"`
+}
+
+// QueueJobsChanged defines model for QueueJobsChanged.
+type QueueJobsChanged struct {
+	// Changed The number of jobs that this request has changed.
+	Changed int64 `json:"changed"`
+
+	// Failed The number of records that this request skipped because `where` could not be evaluated.
+	Failed *int64 `json:"failed,omitempty"`
+
+	// FirstFailure The first skipped record and the reason.
+	FirstFailure *string `json:"first_failure,omitempty"`
+
+	// NextPageToken Present if a search has not reached its end. Repeat the request with it as `page_token`.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+}
+
 // QueueList defines model for QueueList.
 type QueueList struct {
 	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
 	NextPageToken *string `json:"next_page_token,omitempty"`
 	Queues        []Queue `json:"queues"`
+}
+
+// QueueMinute defines model for QueueMinute.
+type QueueMinute struct {
+	// Completed The jobs that were accepted.
+	Completed int64 `json:"completed"`
+
+	// Failed The deliveries that failed, whether or not a retry followed.
+	Failed int64 `json:"failed"`
+
+	// Time The start of the minute.
+	Time time.Time `json:"time"`
 }
 
 // QueuePage `results` and `failed` are present if the request had acknowledgements.
@@ -3470,7 +3581,7 @@ type QueuePage struct {
 
 // QueuePartition The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
 type QueuePartition struct {
-	// Blocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+	// Blocked `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 	Blocked *QueueBlocked `json:"blocked,omitempty"`
 	Dead    *int64        `json:"dead,omitempty"`
 	Delayed *int64        `json:"delayed,omitempty"`
@@ -3596,8 +3707,11 @@ type QueueRateLimit struct {
 
 // QueueReceive defines model for QueueReceive.
 type QueueReceive struct {
-	// Accept The receipts of records that are done.
+	// Accept The receipts of records that are done. An element can also be an object as in `accept_results`.
 	Accept *[]string `json:"accept,omitempty"`
+
+	// AcceptResults Further elements of `accept`, for clients whose types allow only strings there.
+	AcceptResults *[]QueueAccept `json:"accept_results,omitempty"`
 
 	// Isolate Set to true if the worker handles records that have `alone`.
 	Isolate *bool `json:"isolate,omitempty"`
@@ -3648,8 +3762,11 @@ type QueueRecord struct {
 
 	// KeySchemaId The ID of the schema that `key_json` was decoded with.
 	KeySchemaId *int32 `json:"key_schema_id,omitempty"`
-	Offset      Offset `json:"offset"`
-	Partition   int32  `json:"partition"`
+
+	// MaxResultBytes The size limit of this job's result, as compact JSON. Absent if the queue keeps no results.
+	MaxResultBytes *int32 `json:"max_result_bytes,omitempty"`
+	Offset         Offset `json:"offset"`
+	Partition      int32  `json:"partition"`
 
 	// Receipt Acknowledges this delivery on any node.
 	Receipt string `json:"receipt"`
@@ -3720,8 +3837,11 @@ type QueueRelease struct {
 // QueueRenew A record whose lock is extended. Its receipt stays valid.
 type QueueRenew struct {
 	// LockMs How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
-	LockMs  *int64 `json:"lock_ms,omitempty"`
-	Receipt string `json:"receipt"`
+	LockMs *int64 `json:"lock_ms,omitempty"`
+
+	// Progress Any JSON value of up to 1 KiB, which the job shows while this lock lasts. A change of the leader clears it.
+	Progress interface{} `json:"progress,omitempty"`
+	Receipt  string      `json:"receipt"`
 
 	// Start Set to true before you run a record that has `alone`.
 	Start *bool `json:"start,omitempty"`
@@ -3768,6 +3888,9 @@ type QueueSettings struct {
 	// Incomplete Ignored.
 	Incomplete *bool `json:"incomplete,omitempty"`
 
+	// LatestPerKey If true, a waiting or delayed job is skipped once its partition has a later job with its key. Defaults to false.
+	LatestPerKey *bool `json:"latest_per_key,omitempty"`
+
 	// LockMs How long a worker holds a record, in milliseconds. Defaults to 30,000.
 	LockMs *int64 `json:"lock_ms,omitempty"`
 
@@ -3801,11 +3924,17 @@ type QueueSettings struct {
 	// Paused A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or false.
 	Paused *bool `json:"paused,omitempty"`
 
+	// Priority `none` (the default) or `topics`. With `topics`, the jobs of a topic are delivered only while the topics before it in `topics` have no job to deliver. A request that turns this on for several topics must also have `topics`.
+	Priority *string `json:"priority,omitempty"`
+
 	// Push Sends each record to an HTTP endpoint as a signed webhook. The only other field that is accepted is `has_authorization`, as GET returns it. If it is true, a PUT without `authorization` keeps the stored one, unless it changes `url`.
 	Push *QueuePushSettings `json:"push,omitempty"`
 
 	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+
+	// ResultTtlMs How long the result of an accepted job is kept, in milliseconds. Results are stored in the topic that has the queue's name followed by `.results`. Defaults to null, which keeps no results.
+	ResultTtlMs *int64 `json:"result_ttl_ms,omitempty"`
 
 	// StateFrom The name of another queue, for a rename or for a topic that moves between queues. Each added topic that this other queue reads too starts with a copy of its state instead of at `from`, so finished, canceled and dead jobs are not repeated. It requires Read on that queue's group. The name is not stored, and has no effect if no topic is added.
 	StateFrom *string `json:"state_from,omitempty"`
@@ -3827,6 +3956,15 @@ type QueueSettings struct {
 
 	// Where Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails because of their content, such as a missing field. Such a failure raises the alert `ChronikQueueSkipsJobs`. A record that exceeds the expression's cost limit becomes dead. Defaults to null.
 	Where *string `json:"where,omitempty"`
+}
+
+// QueueWorker defines model for QueueWorker.
+type QueueWorker struct {
+	// Locked The number of jobs that it holds.
+	Locked int64 `json:"locked"`
+
+	// Name The header `Log-Worker`, an IP address, the client ID of a Kafka consumer, or the node that sends a webhook.
+	Name string `json:"name"`
 }
 
 // Quota defines model for Quota.
@@ -4402,11 +4540,17 @@ type SignedURLSpec struct {
 	// Key Allow only the records with this key. A write gets this key.
 	Key *string `json:"key,omitempty"`
 
-	// Operation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+	// Offset For `get_job`, the offset of the job's record.
+	Offset *int64 `json:"offset,omitempty"`
+
+	// Operation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error.
 	Operation *SignedURLSpecOperation `json:"operation,omitempty"`
 
 	// Partition Allow only this partition.
 	Partition *int32 `json:"partition,omitempty"`
+
+	// Queue For `get_job`, the queue.
+	Queue *string `json:"queue,omitempty"`
 
 	// Schema For `write`, encode the values with this version of the topic's schema, or `latest`.
 	Schema *string `json:"schema,omitempty"`
@@ -4414,14 +4558,14 @@ type SignedURLSpec struct {
 	// SuccessStatus For `write`, the status of every successful response, also for a duplicate: 200, 201, 202 or 204, which has no body. Use 200 for a sender that retries after any other status.
 	SuccessStatus *int32 `json:"success_status,omitempty"`
 
-	// Topic The topic. It need not exist yet.
+	// Topic The topic. It need not exist yet, except for `get_job`.
 	Topic string `json:"topic"`
 
 	// Where For `read` and `follow`, allow only the records for which this CEL expression is true.
 	Where *string `json:"where,omitempty"`
 }
 
-// SignedURLSpecOperation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+// SignedURLSpecOperation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error.
 type SignedURLSpecOperation string
 
 // SpreadMove defines model for SpreadMove.

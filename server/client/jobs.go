@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -33,7 +34,14 @@ type Job struct {
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
 	// LastTraceback belongs to LastError, and is untrusted too.
 	LastTraceback string `json:"last_traceback,omitempty"`
-	// Record is set only by Client.DeadLetters, if the record can still be read.
+	// Worker, StartedAt and Progress describe a locked job. Worker is untrusted.
+	Worker    string           `json:"worker,omitempty"`
+	StartedAt time.Time        `json:"started_at,omitzero"`
+	Progress  *json.RawMessage `json:"progress,omitempty"`
+	// Result is nil unless an accepted job has a result other than null. ResultError says why its result is missing.
+	Result      *json.RawMessage `json:"result,omitempty"`
+	ResultError string           `json:"result_error,omitempty"`
+	// Record is set only in a list of jobs, if the record can still be read.
 	Record *GroupRecord `json:"record,omitempty"`
 }
 

@@ -20,6 +20,7 @@ type Catalog struct {
 	filterEnds func(context.Context, *Queue) // precedes a change or a pause of a filter; may be nil
 
 	o       Options
+	broker  fullCluster // nil if Options.Cluster lacks its methods
 	entries *server.QueueEntries
 	guarded chan struct{} // admits one guarded change at a time, because they invalidate each other
 
@@ -48,6 +49,7 @@ func newCatalog(o Options) *Catalog {
 		o: o, entries: o.Cluster.QueueEntries(), guarded: make(chan struct{}, 1),
 		notes: map[string]struct{}{}, changed: make(chan struct{}), byName: map[string]definition{},
 	}
+	c.broker, _ = o.Cluster.(fullCluster)
 	c.entries.Watch(c.noteChange)
 	return c
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -159,6 +160,7 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	s = s.clone()
 	slices.Sort(s.Topics)
 	s.Topics = slices.Compact(s.Topics)
+	s.orderTopics()
 	if s.Push != nil && !s.Paused {
 		s.Push.GoneAt = 0
 	}
@@ -215,7 +217,7 @@ func (c *Catalog) check(ctx context.Context, old, q *Queue) error {
 			return err
 		}
 	}
-	return c.checkDeadLetterTopic(ctx, old, q)
+	return cmp.Or(c.checkDeadLetterTopic(ctx, old, q), c.checkResultTopic(ctx, old, q), c.checkKeyIndexes(old, q))
 }
 
 // store writes q in place of old. The checks precede the creation of the dead-letter topic, so
@@ -224,12 +226,17 @@ func (c *Catalog) store(ctx context.Context, old definition, q *Queue) error {
 	if err := c.check(ctx, old.queue, q); err != nil {
 		return err
 	}
+	if q.Settings.ResultTTL > 0 && (old.queue == nil || old.queue.Settings.ResultTTL != q.Settings.ResultTTL) {
+		if err := c.configureResultTopic(ctx, q); err != nil {
+			return fmt.Errorf("result_ttl_ms: %w", err)
+		}
+	}
 	value := encodeQueue(q)
 	index, err := old.version, error(nil)
 	switch {
 	case affectsOthers(old.queue, q):
 		// Other changes require no permission on the dead-letter topic, so they must not create it.
-		if err := c.ensureDeadLetterTopic(ctx, q); err != nil {
+		if err := c.ensureDeadLetterTopic(ctx, old.queue, q); err != nil {
 			return err
 		}
 		index, err = c.setGuarded(ctx, q, value, old.version)
@@ -278,13 +285,13 @@ func (c *Catalog) checkNameIsFree(ctx context.Context, name string) error {
 	return nil
 }
 
-// affectsOthers reports whether a change can exceed MaxQueues or close a cycle of dead letters.
+// affectsOthers reports whether a change can exceed MaxQueues or close a cycle of dead letters and results.
 func affectsOthers(old, q *Queue) bool {
 	if old == nil {
 		return true
 	}
-	was, s := &old.Settings, &q.Settings
-	return s.DeadLetterTopic != "" && (s.DeadLetterTopic != was.DeadLetterTopic || !slices.Equal(s.Topics, was.Topics))
+	sameTopics := slices.Equal(q.Settings.Topics, old.Settings.Topics)
+	return slices.ContainsFunc(q.outputs(), func(topic string) bool { return !sameTopics || !slices.Contains(old.outputs(), topic) })
 }
 
 func (c *Catalog) checkAgainstOthers(q *Queue) error {
@@ -292,7 +299,7 @@ func (c *Catalog) checkAgainstOthers(q *Queue) error {
 	if len(others) >= MaxQueues {
 		return fmt.Errorf("%w: the limit is %d; delete queues that are no longer used", ErrTooManyQueues, MaxQueues)
 	}
-	return checkDeadLetterCycle(q, others)
+	return checkCycle(q, others)
 }
 
 // setGuarded repeats checkAgainstOthers, and writes q only if the result still holds.

@@ -71,7 +71,7 @@ func TestDeadLetterCycles(t *testing.T) {
 		from, to string
 		cycle    bool
 	}{{"a", "b", false}, {"c", "b", true}, {"d", "b", true}, {"b", "d", false}, {"d", "", false}, {"a", "x", false}} {
-		if err := checkDeadLetterCycle(link(c.from, c.to), others); (err != nil) != c.cycle {
+		if err := checkCycle(link(c.from, c.to), others); (err != nil) != c.cycle {
 			t.Errorf("%s to %s: %v", c.from, c.to, err)
 		}
 	}

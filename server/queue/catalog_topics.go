@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -152,8 +153,9 @@ func deadLetterSpec(name string) server.TopicSpec {
 	}}
 }
 
-func (c *Catalog) ensureDeadLetterTopic(ctx context.Context, q *Queue) error {
-	if name := q.Settings.DeadLetterTopic; name != "" {
+func (c *Catalog) ensureDeadLetterTopic(ctx context.Context, old, q *Queue) error {
+	name := q.Settings.DeadLetterTopic
+	if name != "" && (old == nil || name != old.Settings.DeadLetterTopic || !slices.Equal(q.Settings.Topics, old.Settings.Topics)) {
 		if _, _, err := c.o.Cluster.EnsureTopic(ctx, deadLetterSpec(name)); err != nil {
 			return fmt.Errorf("dead_letter_topic: %w", err)
 		}
@@ -161,29 +163,50 @@ func (c *Catalog) ensureDeadLetterTopic(ctx context.Context, q *Queue) error {
 	return nil
 }
 
-// checkDeadLetterCycle follows q's dead letters through the other queues that read them.
-func checkDeadLetterCycle(q *Queue, others []*Queue) error {
-	first := q.Settings.DeadLetterTopic
-	if first == "" {
-		return nil
-	}
-	readers := map[string][]*Queue{}
-	for _, other := range others {
-		for _, topic := range other.Settings.Topics {
-			readers[topic] = append(readers[topic], other)
+// checkKeyIndexes rejects latest_per_key for a topic in which each job would need a scan of the log.
+func (c *Catalog) checkKeyIndexes(old, q *Queue) error {
+	for _, name := range q.Settings.Topics {
+		known := old != nil && old.Settings.LatestPerKey && slices.Contains(old.Settings.Topics, name)
+		if t, _ := c.o.Cluster.Topic(name); q.Settings.LatestPerKey && !known && t.Configs[topicconfig.KeyIndex] == "false" {
+			return invalid("latest_per_key needs the key index of topic %q; remove its config %s=false", name, topicconfig.KeyIndex)
 		}
 	}
-	seen := map[string]bool{"": true, first: true}
-	for pending := []string{first}; len(pending) > 0; pending = pending[1:] {
-		for _, other := range readers[pending[0]] {
-			next := other.Settings.DeadLetterTopic
-			if _, own := q.Subscriptions[next]; own {
+	return nil
+}
+
+// outputs returns the topics that a queue writes to.
+func (q *Queue) outputs() (topics []string) {
+	if q.Settings.DeadLetterTopic != "" {
+		topics = append(topics, q.Settings.DeadLetterTopic)
+	}
+	if q.Settings.ResultTTL > 0 {
+		topics = append(topics, ResultTopic(q.Name))
+	}
+	return topics
+}
+
+// checkCycle follows q's dead letters and results through the other queues that read them.
+func checkCycle(q *Queue, others []*Queue) error {
+	written := map[string][]string{} // by topic, the outputs of its readers
+	for _, other := range others {
+		for _, topic := range other.Settings.Topics {
+			written[topic] = append(written[topic], other.outputs()...)
+		}
+	}
+	for _, first := range q.outputs() {
+		seen := map[string]bool{first: true}
+		for pending := []string{first}; len(pending) > 0; pending = pending[1:] {
+			for _, next := range written[pending[0]] {
 				// The other queues are not named, because the client may lack permission to see them.
-				return invalid("dead_letter_topic: other queues would return the dead letters in %q to %q, which this queue reads; "+
-					"choose another topic, or null to turn dead letters off", first, next)
-			}
-			if !seen[next] {
-				seen[next], pending = true, append(pending, next)
+				switch _, own := q.Subscriptions[next]; {
+				case own && first == q.Settings.DeadLetterTopic:
+					return invalid("dead_letter_topic: other queues would return the dead letters in %q to %q, which this queue reads; "+
+						"choose another topic, or null to turn dead letters off", first, next)
+				case own:
+					return invalid("result_ttl_ms: other queues would return the results in %q to %q, which this queue reads", first, next)
+				case !seen[next]:
+					seen[next], pending = true, append(pending, next)
+				}
 			}
 		}
 	}

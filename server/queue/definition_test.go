@@ -21,7 +21,7 @@ func TestStoredDefinition(t *testing.T) {
 			Topics: []string{"t"}, From: Start{Latest: true, Time: 5, Age: time.Hour}, Lock: time.Second, MaxDeliveries: 5, MaxLocked: 6,
 			Backoff: []time.Duration{time.Minute}, DeadLetterTopic: "d", DeadLetterOwner: &Owner{}, OrderByKey: true, Paused: true,
 			ReadUncommitted: true, KafkaConfigs: map[string]string{"share.heartbeat.interval.ms": "5000"},
-			Timeout: time.Minute, MaxAge: time.Hour,
+			Timeout: time.Minute, MaxAge: time.Hour, ResultTTL: time.Hour, ByPriority: true, TopicOrder: []string{"t"}, LatestPerKey: true,
 			Where:      `json.kind == "paid"`,
 			WhereOwner: &Owner{"User:a", Login{UserCreated: 8, Token: "id", Host: netip.MustParseAddr("192.0.2.1")}},
 			RateLimit:  &RateLimit{Deliveries: 100, Period: time.Minute},

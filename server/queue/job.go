@@ -31,6 +31,16 @@ type Job struct {
 	LastError                       string
 	// LastTraceback is omitted in lists of jobs.
 	LastTraceback string
+	// Worker, StartedAt and Progress, which is JSON, describe a locked job.
+	Worker, Progress string
+	StartedAt        time.Time
+	// Result is the JSON of an accepted job's result, and ResultError says why there is none. Both are empty in lists,
+	// and unless the queue keeps results.
+	Result, ResultError string
+}
+
+func (j *Job) unfinished() bool {
+	return j.State == delivery.Waiting.String() || j.State == delivery.Delayed.String() || j.State == delivery.Locked.String()
 }
 
 // JobChange is what an operator does with one job.
@@ -54,7 +64,10 @@ func newJob(p *placedPartition, j *delivery.Job) Job {
 	case delivery.Delayed:
 		job.DueAt = at(j.Until)
 	case delivery.Locked:
-		job.LockedUntil = at(j.Until)
+		job.LockedUntil, job.Worker, job.Progress = at(j.Until), j.Holder.Worker, j.Progress
+		if j.Holder.Since != 0 {
+			job.StartedAt = at(j.Holder.Since)
+		}
 	}
 	if j.LastErrorAt != 0 {
 		job.LastErrorAt = at(j.LastErrorAt)

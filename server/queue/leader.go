@@ -35,6 +35,8 @@ type Leader struct {
 	wg     sync.WaitGroup
 
 	cachedBytes atomic.Int64  // of all batchCaches
+	resultBytes atomic.Int64  // of all pendingResults
+	latestDebt  atomic.Int64  // see skipSuperseded
 	dispatched  atomic.Int64  // partitions with a MatchWatch
 	unloaded    atomic.Bool   // loadAll may have work
 	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
@@ -42,6 +44,7 @@ type Leader struct {
 	scanSlots   chan struct{} // limits those that filter in the background
 	scheduled   chan struct{} // signals that wakeAt is no longer delivery.Never
 	watchers    watchers
+	workers     workerTable
 	memory      delayMemory
 
 	ownerSearches ownerSearches // belongs to recoverOwners
@@ -54,13 +57,13 @@ type Leader struct {
 }
 
 // permitSource asks for permits to deliver the records of a queue that has a rate limit.
-type permitSource func(ctx context.Context, q *Queue, want int) (permitResponse, error)
+type permitSource func(ctx context.Context, q *Queue, rank, want int) (permitResponse, error)
 
 // ledQueue is what the partitions of a queue share on one node.
 type ledQueue struct {
 	totals queueTotals
 	where  compiledWhere
-	gate   permitGate
+	gates  sync.Map // by lane, a *permitGate
 }
 
 func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits permitSource) *Leader {
@@ -70,6 +73,7 @@ func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits perm
 		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{}, handovers: map[plog.ID]handover{},
 		requestPermits: permits, scanSlots: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
 	}
+	l.workers.byQueue = map[string]map[string]*seenWorker{}
 	l.memory.bytes = cmp.Or(o.MemoryBytes, defaultMemoryBytes)
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.wg.Go(l.runClock)
@@ -169,7 +173,7 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 	}
 	if l.led[id] == nil {
 		if l.queues[id.Queue] == nil {
-			l.queues[id.Queue] = &ledQueue{gate: permitGate{watchers: &l.watchers, now: l.o.Now}}
+			l.queues[id.Queue] = new(ledQueue)
 		}
 		p := newLedPartition(l, id, current, l.queues[id.Queue])
 		if h, ok := l.handovers[p.logID()]; ok && h.epoch == p.epoch {

@@ -43,14 +43,14 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 	}
 	if member != "" {
 		p.acknowledgeMember(member, acks, pending.results)
-	} else if err := p.acknowledgeLeases(acks, pending.results); err != nil {
+	} else if err := p.acknowledgeLeases(acks, pending); err != nil {
 		return nil, err
 	}
 	if p.state.TakeExtended() {
 		pending.round = p.currentRound()
 	}
 	for i, a := range acks {
-		if pending.results[i] != nil || a.Action == Renew {
+		if pending.results[i] != nil || a.Action == Renew || pending.deferred != nil && pending.deferred[i] != nil {
 			continue
 		}
 		pending.round = p.currentRound()
@@ -76,7 +76,7 @@ func (p *ledPartition) cancelErased(acks []Ack) error {
 
 func (a *Ack) event() delivery.Ack {
 	return delivery.Ack{
-		First: a.First, Last: a.Last, Lease: uint64(a.Lease),
+		First: a.First, Last: a.Last, Lease: uint64(a.Lease), Progress: a.Value,
 		Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Start: a.Start, Reason: a.Reason, Traceback: a.Traceback,
 	}
 }
@@ -93,7 +93,8 @@ func (p *ledPartition) acknowledgeMember(member string, acks []Ack, results []er
 	}
 }
 
-func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
+func (p *ledPartition) acknowledgeLeases(acks []Ack, pending *PendingAcks) error {
+	results := pending.results
 	// A late accept may be for a record that only the previous leader has examined.
 	x := examination{through: -1, budget: math.MaxInt}
 	for i, a := range acks {
@@ -122,12 +123,29 @@ func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 			}
 		}
 	}
+	if err := p.deferAccepts(acks, pending); err != nil {
+		return err
+	}
 	for i := range acks {
-		if results[i] == nil && !p.state.Acknowledge(acks[i].event()) {
+		if results[i] == nil && (pending.deferred == nil || pending.deferred[i] == nil) && !p.state.Acknowledge(acks[i].event()) {
 			results[i] = ErrLockExpired
 		}
 	}
 	return nil
+}
+
+// deferAccepts holds back the accepts that must store a result first.
+func (p *ledPartition) deferAccepts(acks []Ack, pending *PendingAcks) (err error) {
+	if p.queue.Settings.ResultTTL == 0 || p.l.catalog.broker == nil || !slices.ContainsFunc(acks, func(a Ack) bool { return a.Action == Accept }) {
+		return nil
+	}
+	pending.deferred, err = make([]*pendingResult, len(acks)), p.checkResultMemory()
+	for i := 0; err == nil && i < len(acks); i++ {
+		if a := &acks[i]; pending.results[i] == nil && a.Action == Accept && a.First == a.Last {
+			pending.deferred[i], err = p.deferAccept(a)
+		}
+	}
+	return err
 }
 
 // enterForAcks is enter, after a check of the leadership if a lease is from a later epoch. A leader that does not know
@@ -151,6 +169,8 @@ type PendingAcks struct {
 	results []error
 	round   *writeRound
 	dying   []Run // the offsets whose dead letters are written first
+	// deferred has, for each acknowledgement, the result that is written first, or nil. It is nil without results.
+	deferred []*pendingResult
 }
 
 // Wait returns when they are durable, with nil or the reason of its rejection for each. After an error they may
@@ -159,6 +179,21 @@ type PendingAcks struct {
 // For a record that is dead, Wait includes one attempt to write its dead letter. If that fails, the
 // state says that the letter is due, and the record is not delivered again.
 func (a *PendingAcks) Wait(ctx context.Context) ([]error, error) {
+	var awaited *resultRound
+	for i, pending := range a.deferred {
+		if pending == nil {
+			continue
+		}
+		if pending.round != awaited {
+			awaited = pending.round
+			if err := a.p.awaitResults(ctx, awaited); err != nil {
+				return nil, err
+			}
+		}
+		if pending.expired {
+			a.results[i] = ErrLockExpired
+		}
+	}
 	round := a.round
 	for p := a.p; len(a.dying) > 0; {
 		if err := p.enter(); err != nil {

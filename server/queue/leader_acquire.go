@@ -47,6 +47,7 @@ func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([
 
 // AcquireBatches is Acquire for a Kafka consumer, which decodes the batches itself.
 func (l *Leader) AcquireBatches(ctx context.Context, id Partition, r AcquireRequest) (Batches, error) {
+	defer l.workers.add(id.Queue, r.Worker, l.o.Now)()
 	p, allowed, err := l.enterToDeliver(ctx, id, &r)
 	if p == nil {
 		return Batches{}, err
@@ -79,7 +80,7 @@ func (l *Leader) enterConfirmed(ctx context.Context, id Partition, holdsRecords 
 	if err != nil {
 		return nil, err
 	}
-	if err := p.refresh(); err != nil || !p.mayDeliver() || p.drained() || p.shared.gate.postpone(id) {
+	if err := p.refresh(); err != nil || !p.mayDeliver() || p.drained() || p.gate.Load().postpone(id) {
 		p.leave()
 		return nil, err
 	}
@@ -141,12 +142,12 @@ func (p *ledPartition) startConfirming() (wait func(context.Context) error) {
 // adds to the response. The error says why it could not continue.
 func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(located) int, take func(acquired)) (err error) {
 	if err := p.checkHandover(); err != nil {
-		p.shared.gate.settle(p.id, allowed, false)
+		p.gate.Load().settle(p.id, allowed, false)
 		return err
 	}
 	req := delivery.Request{
 		Member: r.Member, MaxRecords: r.MaxRecords, Through: -1, Lock: r.Lock, Probe: r.Probe, ReturnOnExpiry: r.ReturnOnExpiry,
-		Isolate: r.Isolate,
+		Isolate: r.Isolate, Untried: r.Untried, Worker: workerName(r.Worker),
 	}
 	x := examination{ready: 1, through: -1, budget: acquireBudget}
 	if r.Probe {
@@ -170,6 +171,12 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 		result := deliverRecord
 		if found {
 			result, readErr = p.refilter(it, next)
+		}
+		if found && readErr == nil && result == deliverRecord {
+			var skipped bool
+			if skipped, readErr = p.supersede(it, next); skipped {
+				result = skipRecord
+			}
 		}
 		if readErr != nil {
 			p.state.NoteFailure(fmt.Sprintf("cannot read offset %d: %v", it.Offset, readErr))
@@ -211,7 +218,7 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 		}
 	}
 	allowed.left -= taken
-	p.shared.gate.settle(p.id, allowed, taken > 0)
+	p.gate.Load().settle(p.id, allowed, taken > 0)
 	if taken < r.MaxRecords && err == nil {
 		p.open = false // the result looks like the end, so leave wakes the watchers if it is not
 	}

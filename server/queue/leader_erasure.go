@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// An erasure has two steps in a queue. A sweep removes the jobs, errors, dead letters and webhook attempts of the
+// An erasure has two steps in a queue. A sweep removes the jobs, errors, dead letters, results and webhook attempts of the
 // erased records. A purge then removes their bytes, and stores its progress. A new leader repeats both from there.
 
 const (
@@ -127,7 +127,7 @@ func (p *ledPartition) sweepErased() error {
 		return true, nil
 	})
 	if err == nil && from < to {
-		err = p.eraseLetters(settings, markers, from)
+		err = errors.Join(p.eraseLetters(settings, markers, from), p.eraseResults(markers))
 	}
 	if err == nil {
 		err = p.eraseAttempts(to)
@@ -211,12 +211,12 @@ func (p *ledPartition) eraseAttempts(below int64) error {
 	return err
 }
 
-// purgeErased makes the replicas of the queue's state, history and dead letters remove what sweeps have replaced.
+// purgeErased makes the replicas of the queue's state, history, dead letters and results remove what sweeps have replaced.
 func (p *ledPartition) purgeErased() error {
 	if err := p.enter(); err != nil {
 		return err
 	}
-	e, round, letters := &p.erasure, p.currentRound(), p.queue.Settings.DeadLetterTopic
+	e, round, outputs := &p.erasure, p.currentRound(), p.l.catalog.jobTopics(p.queue)
 	to, urgent := e.settled, e.purge
 	p.leave()
 	ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
@@ -224,7 +224,7 @@ func (p *ledPartition) purgeErased() error {
 	if err := round.wait(ctx); err != nil {
 		return err
 	}
-	for _, name := range purgedTopics(letters) {
+	for _, name := range purgedTopics(outputs...) {
 		t, err := p.l.o.Cluster.Topic(name)
 		limits := p.l.o.Cluster.TopicLimits(t)
 		if err != nil {
@@ -234,7 +234,7 @@ func (p *ledPartition) purgeErased() error {
 			if name == staterecord.Topic && i != p.session.Partition(t.Partitions) {
 				continue
 			}
-			if name == letters && !limits.Erases { // No sweep has found a letter, but the files may have trimmed letters.
+			if slices.Contains(outputs, name) && !limits.Erases { // No sweep has found a record, but the files may have trimmed records.
 				offsets, err := p.l.o.Cluster.Offsets(ctx, name, i)
 				if err != nil {
 					return fmt.Errorf("purge %s/%d: %w", name, i, err)
@@ -260,7 +260,18 @@ func (p *ledPartition) purgeErased() error {
 	return nil
 }
 
-// purgedTopics returns the topics that can have data about the jobs of queues with these dead-letter topics.
-func purgedTopics(letters ...string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(append(letters, staterecord.Topic, domain.WebhookHistoryTopic))))
+// jobTopics returns the existing topics with a queue's dead letters and results. Results stay after they are turned off.
+func (c *Catalog) jobTopics(q *Queue) (names []string) {
+	if t, err := c.o.Cluster.Topic(q.Settings.DeadLetterTopic); err == nil {
+		names = append(names, t.Name)
+	}
+	if t, err := c.o.Cluster.Topic(ResultTopic(q.Name)); err == nil && hasResults(t) {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// purgedTopics returns the topics that can have data about the jobs of queues with these jobTopics.
+func purgedTopics(outputs ...string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(append(outputs, staterecord.Topic, domain.WebhookHistoryTopic))))
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,7 +38,7 @@ func (l *Leader) HandOver(ctx context.Context, ids []plog.ID) {
 	maps.Copy(l.handovers, moving)
 	l.mu.Unlock()
 
-	rounds := map[*ledPartition]*writeRound{}
+	var writes []func() error
 	for _, p := range l.where(func(p *ledPartition) bool { return ids == nil || moving[p.logID()].until.Equal(until) }) {
 		p.pausedUntil.Store(&until)
 		if p.stopIfSuperseded() || !p.isLoaded() || p.enter() != nil {
@@ -46,13 +47,14 @@ func (l *Leader) HandOver(ctx context.Context, ids []plog.ID) {
 		if !l.o.Mutation.HandsOverNoLocks {
 			p.state.StoreLocks()
 		}
-		rounds[p] = p.currentRound()
+		round, results := p.currentRound(), p.results.latest()
+		writes = append(writes, func() error { return cmp.Or(round.wait(ctx), p.awaitResults(ctx, results)) })
 		p.leave()
 	}
 	var failed int
 	var cause error
-	for _, round := range rounds {
-		if err := round.wait(ctx); err != nil {
+	for _, wait := range writes {
+		if err := wait(); err != nil {
 			failed, cause = failed+1, err
 		}
 	}

@@ -19,30 +19,88 @@ const (
 	transactionPoll = 20 * time.Millisecond
 )
 
+// maxLeaderWait limits one wait for a job. A trim, or a later job that the queue has not reached, ends a job without waking its waiters.
+const maxLeaderWait = 3 * time.Second
+
 // serveJobs executes a request about the jobs of a partition. It returns when the state that it reports is durable.
-func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResponse, err error) {
-	p, written, err := l.enterForJobs(ctx, r)
-	if err != nil {
-		return response, err
+func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (jobResponse, error) {
+	var until time.Time
+	if r.One != nil {
+		until = time.Now().Add(min(r.One.Wait, maxLeaderWait))
 	}
-	response, changes, round, err := p.applyJobRequest(r, written)
-	if failure := round.wait(ctx); failure != nil && changes {
-		return response, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, failure)
-	} else if failure != nil {
-		return response, failure
+	for {
+		p, written, err := l.enterForJobs(ctx, r)
+		if err != nil {
+			return jobResponse{}, err
+		}
+		o := p.applyJobRequest(r, written, time.Now().Before(until))
+		if o.await != nil {
+			if !o.await(ctx, until) {
+				until = time.Time{}
+			}
+			continue
+		}
+		switch failure := o.round.wait(ctx); {
+		case failure != nil && o.changes:
+			return o.jobResponse, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, failure)
+		case failure != nil:
+			return o.jobResponse, failure
+		case o.lookup != nil:
+			o.err = p.addResult(ctx, o.lookup, &o.jobResponse, o.err)
+		}
+		return o.jobResponse, o.err
 	}
-	return response, err
 }
 
-// applyJobRequest leaves the partition, and returns the write that makes the response durable.
-func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response jobResponse, changes bool, round *writeRound, err error) {
+// jobOutcome is the response to a jobRequest, with what is left to do outside the partition.
+type jobOutcome struct {
+	jobResponse
+	err     error
+	changes bool
+	round   *writeRound                           // that makes the response durable
+	lookup  *resultLookup                         // nil if there is no result to add
+	await   func(context.Context, time.Time) bool // nil unless the request waits, and is then applied again
+}
+
+// applyToJob is applyJobRequest for one job.
+func (p *ledPartition) applyToJob(r *oneJobRequest, waits bool) (o jobOutcome) {
+	j, err := p.findJob(r.Offset)
+	if r.Change == CancelJob && j.State == delivery.Canceled && errors.Is(err, server.ErrOffsetTrimmed) {
+		err = nil // the retry for a job that only its dead letter had
+	}
+	o.Job, o.err = j.Job, err
+	if err == nil {
+		o.Job, o.changes, o.err = p.changeJob(&j, r.Change)
+	}
+	o.Traceback = p.state.Traceback(r.Offset)
+	if r.Change == noChange {
+		o.lookup = p.lookupFor(&j, err)
+	}
+	if waits && err == nil && j.State.Unfinished() {
+		o.await = p.awaitChange(r.Offset)
+	}
+	return o
+}
+
+// applyJobRequest leaves the partition.
+func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool) (o jobOutcome) {
 	defer p.leave()
+	response := &o.jobResponse
 	switch {
 	case r.One != nil:
-		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
-		response.Traceback = p.state.Traceback(r.One.Offset)
+		o = p.applyToJob(r.One, waits)
+	case r.List != nil:
+		response.Listed, response.Count, o.err = p.listJobs(r.List)
+	case r.Change != nil:
+		response.Count, o.err = p.changeJobs(r.Change)
+		o.changes = response.Count > 0
+		if o.changes && o.err != nil { // An error would lose the count.
+			response.Failure, o.err = o.err.Error(), nil
+		}
 	case r.Purge != nil:
-		if response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true; p.end < written {
+		response.Count, o.changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true
+		p.wakeAllWaiters()
+		if p.end < written {
 			response.BlockedAt = new(p.jobID(p.end))
 		}
 	case r.Dead != nil:
@@ -58,14 +116,15 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response j
 			response.Failure = failure.Error()
 		}
 	case len(r.Redrive) > 0:
-		response.Count, changes = p.state.RedriveOffsets(r.Redrive), true
+		response.Count, o.changes = p.state.RedriveOffsets(r.Redrive), true
 	default:
-		err = p.checkRedrive(r.CheckRedrive) // an empty request only shows that the leader responds
+		o.err = p.checkRedrive(r.CheckRedrive) // an empty request only shows that the leader responds
 	}
-	if changes {
+	if o.changes {
 		p.endLetterWait() // an acknowledgement may wait for the letter of a canceled job
 	}
-	return response, changes, p.currentRound(), err
+	o.round = p.currentRound()
+	return o
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
@@ -171,7 +230,24 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 			return j, p.unavailable("filter", err)
 		}
 	}
-	return j, nil
+	return j, p.skipIfSuperseded(&j)
+}
+
+// skipIfSuperseded also describes a job as skipped that the queue has yet to reach.
+func (p *ledPartition) skipIfSuperseded(j *foundJob) error {
+	if j.State != delivery.Waiting && j.State != delivery.Delayed || j.Dying {
+		return nil
+	}
+	switch later, err := p.superseded(j.Offset, j.Redrives, j.record); {
+	case err != nil:
+		return p.unavailable("read", err)
+	case later && j.Offset >= p.state.Next():
+		j.Job = skippedJob(j.Offset, delivery.DetailSuperseded)
+	case later:
+		p.state.Supersede(j.summary)
+		j.Job = p.state.Job(j.summary)
+	}
+	return nil
 }
 
 const detailNoMatch = "it does not match the queue's where"
@@ -183,14 +259,8 @@ func skippedJob(offset int64, detail string) delivery.Job {
 func (p *ledPartition) jobID(offset int64) JobID { return JobID{p.topic, p.id.Index, offset} }
 
 // changeJob returns the job after the change. changed is false if the change was rejected or not needed.
-func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.Job, changed bool, err error) {
-	j, err := p.findJob(offset)
-	if change == CancelJob && j.State == delivery.Canceled && errors.Is(err, server.ErrOffsetTrimmed) {
-		err = nil // the retry for a job that only its dead letter had
-	}
-	if err != nil {
-		return job, false, err
-	}
+func (p *ledPartition) changeJob(j *foundJob, change JobChange) (job delivery.Job, changed bool, err error) {
+	offset := j.Offset
 	reject := func(advice string) error {
 		return fmt.Errorf("%w: %s is %s; %s", ErrJobState, p.jobID(offset), j.State, advice)
 	}
@@ -212,7 +282,7 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 	case offset < p.origin.Offset:
 		err = reject(j.Detail + ", so write the record again")
 	default:
-		if err = p.checkResend(&j, reject); err == nil && change == DeliverJobNow {
+		if err = p.checkResend(j, reject); err == nil && change == DeliverJobNow {
 			err = reject("to deliver a job that has ended or failed for the last time, resend it")
 		} else if err == nil {
 			fits = p.state.Resend(j.summary)
@@ -228,6 +298,11 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 	if job = j.Job; changed {
 		job = p.state.Job(j.summary)
 	}
+	return p.explain(job), changed, nil
+}
+
+// explain adds a detail that the state does not know.
+func (p *ledPartition) explain(job delivery.Job) delivery.Job {
 	switch {
 	case job.Detail != "":
 	case job.State == delivery.Skipped:
@@ -235,7 +310,7 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 	case job.State == delivery.Waiting && p.queue.Settings.Paused:
 		job.Detail = "the queue is paused"
 	}
-	return job, changed, nil
+	return job
 }
 
 // checkResend checks that a job that has ended can be read, and matches the filter. As in a redrive, a dead one need not match.

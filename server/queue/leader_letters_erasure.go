@@ -40,16 +40,23 @@ func (p *ledPartition) eraseLetters(settings *Settings, markers markerSets, from
 				"erase the key there, or grant the queue's dead-letter owner Delete on that topic", t.Name)
 			return true
 		})
-		for keys := range slices.Chunk(slices.Collect(maps.Keys(own)), record.MaxErasureKeys) {
-			ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
-			_, err := p.l.o.Erasure.Erase(ctx, t.Name, i, keys, false)
-			cancel()
-			if err != nil {
-				return fmt.Errorf("erase dead letters in %s/%d: %w", t.Name, i, err)
-			}
+		if err := p.eraseKeys(t.Name, i, slices.Collect(maps.Keys(own))); err != nil {
+			return fmt.Errorf("erase dead letters in %s/%d: %w", t.Name, i, err)
 		}
 	}
 	return denied
+}
+
+func (p *ledPartition) eraseKeys(topic string, number int32, all []record.KeyDigest) error {
+	for keys := range slices.Chunk(all, record.MaxErasureKeys) {
+		ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
+		_, err := p.l.o.Erasure.Erase(ctx, topic, number, keys, false)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mayErase keeps a user who may only write to a topic from erasing its keys through dead letters.
@@ -67,47 +74,21 @@ func (p *ledPartition) mayErase(settings *Settings) bool {
 func (p *ledPartition) findLetters(t server.Topic, number int32, markers markerSets, from int64) (own, others map[record.KeyDigest]bool, _ error) {
 	own, others = map[record.KeyDigest]bool{}, map[record.KeyDigest]bool{}
 	req := server.ReadRequest{Topic: t.Name, Partition: number, MaxBytes: letterGroupBytes, Isolation: partition.ReadUncommitted}
-	var reader record.Reader
-	for end := int64(-1); end < 0 || req.Offset < end; {
-		ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
-		res, err := p.l.o.Cluster.Read(ctx, req)
-		cancel()
-		if trimmed, ok := errors.AsType[*server.OffsetTrimmedError](err); ok {
-			req.Offset = trimmed.LogStart
-			continue
-		} else if err != nil {
-			return nil, nil, err
+	err := scanLog(p.ctx, p.l.o.Cluster, req, -1, func(r *record.Record) bool {
+		if !markers.covers(r.Key, from-1) {
+			return true
 		}
-		if end < 0 {
-			end = res.Offsets.HighWatermark
+		if offset, ok := p.originOf(r); ok && markers.covers(r.Key, offset) {
+			own[record.DigestOf(r.Key)] = true
+		} else {
+			others[record.DigestOf(r.Key)] = true
 		}
-		if len(res.Batches) == 0 && req.Offset < end {
-			return nil, nil, errNotReadable
-		}
-		for rest := res.Batches; len(rest) > 0; {
-			h, err := reader.Reset(rest, 0)
-			if err != nil {
-				return nil, nil, err
-			}
-			marker, _, _ := record.ParseErasure(rest[:h.Size()])
-			for _, key := range marker.Keys {
-				delete(own, key)
-				delete(others, key)
-			}
-			for r := (record.Record{}); !h.Control() && reader.Next(&r); {
-				if !markers.covers(r.Key, from-1) {
-					continue
-				}
-				if offset, ok := p.originOf(&r); ok && markers.covers(r.Key, offset) {
-					own[record.DigestOf(r.Key)] = true
-				} else {
-					others[record.DigestOf(r.Key)] = true
-				}
-			}
-			req.Offset, rest = h.NextOffset(), rest[h.Size():]
-		}
-	}
-	return own, others, nil
+		return true
+	}, func(erased record.KeyDigest) {
+		delete(own, erased)
+		delete(others, erased)
+	})
+	return own, others, err
 }
 
 // originOf returns the offset of a letter's record, if that is in this partition. Any queue may have written the letter.

@@ -49,10 +49,11 @@ type ledPartition struct {
 	cancel context.CancelFunc
 	loaded chan struct{} // closed when loading has ended, also by an error
 
-	wakeAt      atomic.Int64              // when the state machine has work, in Unix nanoseconds
-	rests       atomic.Int64              // the sweeps that may omit the partition
-	confirmed   atomic.Pointer[time.Time] // when the last successful check of the leadership began
-	pausedUntil atomic.Pointer[time.Time] // see HandOver
+	wakeAt      atomic.Int64               // when the state machine has work, in Unix nanoseconds
+	rests       atomic.Int64               // the sweeps that may omit the partition
+	confirmed   atomic.Pointer[time.Time]  // when the last successful check of the leadership began
+	pausedUntil atomic.Pointer[time.Time]  // see HandOver
+	gate        atomic.Pointer[permitGate] // of its lane
 
 	mu       sync.Mutex
 	stopped  error // not nil: the state must not be used
@@ -74,6 +75,9 @@ type ledPartition struct {
 	forgetNext  int64
 	removals    removalScan
 	erasure     erasure
+	results     pendingResults
+	latest      latestScan
+	waiters     map[int64]*jobWaiters // by offset
 
 	filter   *recordFilter // nil: all records match
 	scan     scanState
@@ -102,6 +106,8 @@ func newLedPartition(l *Leader, id Partition, current leadership, shared *ledQue
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
 	p.cache.nodeBytes, p.cache.memory = &l.cachedBytes, l.o.MemoryBytes
 	p.wakeAt.Store(delivery.Never)
+	p.chooseGate("")
+	p.initResults()
 	return p
 }
 
@@ -168,7 +174,7 @@ func (p *ledPartition) loadState() error {
 		}
 	}
 	if _, erases := p.l.logs.PurgedTo(p.topic, p.id.Index); erases && len(pages) == 0 {
-		if _, err := p.l.o.Cluster.Topic(q.Settings.DeadLetterTopic); err != nil { // No earlier state has left letters to erase.
+		if len(p.l.catalog.jobTopics(q)) == 0 { // No earlier state has left letters or results to erase.
 			state.SetErased(offsets.HighWatermark)
 		}
 	}
@@ -176,6 +182,7 @@ func (p *ledPartition) loadState() error {
 	defer p.mu.Unlock()
 	p.erasure.swept, p.erasure.settling, p.erasure.settled = state.Erased(), state.Erased(), state.Erased()
 	p.session, p.state, p.queue = session, state, q
+	p.chooseGate(q.Settings.lane(p.topic))
 	p.noteOffsets(offsets)
 	p.adoptFilter()
 	p.watchMatches()
@@ -238,9 +245,12 @@ func (p *ledPartition) enterLocked() error {
 		if s := &q.Settings; s.Where != was.Where || s.Paused != was.Paused || s.ReadUncommitted != was.ReadUncommitted {
 			p.watchMatches()
 		}
+		p.chooseGate(q.Settings.lane(p.topic))
 		if was.RateLimit != nil {
-			p.shared.gate.open() // the limit may have been raised
+			p.gate.Load().open() // the limit may have been raised
 		}
+		p.latest = latestScan{}
+		p.wakeAllWaiters()
 		p.l.watchers.notify(p.id)
 	}
 	p.draining = p.l.catalog.availability().draining
@@ -264,6 +274,8 @@ func (p *ledPartition) allowStoredLocks() {
 func (p *ledPartition) leave() {
 	p.followFilter()
 	p.followErasures()
+	p.followResults()
+	p.wakeWaiters(p.state.TakeTouched())
 	if !p.writing && p.mustWrite() {
 		p.writing = true
 		p.l.wg.Go(p.writeState)
@@ -277,12 +289,12 @@ func (p *ledPartition) leave() {
 	wakeAt := p.state.WakeAt()
 	p.wakeAt.Store(wakeAt)
 	p.l.wakeBy(wakeAt)
-	p.shared.totals.add(p.state.TakeEvents())
+	p.shared.totals.add(p.state.TakeEvents(), p.now)
 	p.cache.limit()
 	wasOpen := p.open
 	mayFindMore := p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil && !p.scanning
 	p.open = p.mayDeliver() && (p.state.Ready() > 0 || canUnpark || mayFindMore)
-	opened := p.open && !wasOpen && !p.shared.gate.postpone(p.id)
+	opened := p.open && !wasOpen && !p.gate.Load().postpone(p.id)
 	ended := p.takeTraced()
 	p.mu.Unlock()
 	if opened {
@@ -299,7 +311,7 @@ func (p *ledPartition) mustWrite() bool {
 }
 
 func (p *ledPartition) mayDeliver() bool {
-	return !p.queue.Settings.Paused && !p.draining && p.state.HasRoom()
+	return !p.queue.Settings.Paused && !p.draining && p.results.failure == nil && p.state.HasRoom()
 }
 
 func (p *ledPartition) stopIfSuperseded() bool {
@@ -330,8 +342,9 @@ func (p *ledPartition) stop(cause error) {
 	p.upcoming.end(cause)
 	p.flushed, p.upcoming = nil, nil
 	p.endLetterWait()
+	p.abandonResults(cause)
 	p.abandonTraced()
-	p.shared.gate.forget(p.id)
+	p.gate.Load().forget(p.id)
 	p.l.mu.Lock()
 	delete(p.l.led, p.id)
 	p.l.unloaded.Store(true)

@@ -23,7 +23,7 @@ const (
 	maxClosed = time.Second
 )
 
-// permitGate keeps the partitions of a queue from asking for permits while the controller has none
+// permitGate keeps the partitions of a queue's lane from asking for permits while the controller has none
 // for this node, and wakes their watchers afterward.
 type permitGate struct {
 	watchers *watchers
@@ -38,6 +38,12 @@ type permitGate struct {
 	waiting    map[Partition]struct{}
 	turns      uint64
 	lastTurn   map[Partition]uint64
+}
+
+// chooseGate gives each topic of a queue with a priority its own gate, because the controller lets the lower ones wait longer.
+func (p *ledPartition) chooseGate(lane string) {
+	gate, _ := p.shared.gates.LoadOrStore(lane, &permitGate{watchers: &p.l.watchers, now: p.l.o.Now})
+	p.gate.Store(gate.(*permitGate))
 }
 
 // postpone reports whether a partition has to wait. If so, its watchers are called when it may continue.
@@ -122,7 +128,7 @@ func (g *permitGate) forget(id Partition) {
 // takePermits returns permits for the records that a request could get now. It leaves the partition while it asks
 // the controller. If it returns none, it has not entered the partition again.
 func (p *ledPartition) takePermits(ctx context.Context, r *AcquireRequest) (permits, error) {
-	q, gate := p.queue, &p.shared.gate
+	q, gate := p.queue, p.gate.Load()
 	if q.Settings.RateLimit == nil {
 		return permits{left: math.MaxInt}, nil
 	}
@@ -142,7 +148,7 @@ func (p *ledPartition) takePermits(ctx context.Context, r *AcquireRequest) (perm
 	if !r.HoldsRecords {
 		ctx = p.ctx // as for records that are available at once, the caller's deadline does not apply
 	}
-	response, err := p.l.requestPermits(ctx, q, want)
+	response, err := p.l.requestPermits(ctx, q, q.Settings.Rank(p.topic), want)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return permits{}, fmt.Errorf("apply the rate limit of %s: %w: %w", p, shard.ErrLoading, context.Cause(ctx))

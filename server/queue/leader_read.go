@@ -229,6 +229,7 @@ func (p *ledPartition) examineInBackground(ready int) {
 	}
 	_ = p.examine(&x)
 	p.outdateBacklog(&x)
+	p.skipSuperseded(&x)
 	p.background = false
 }
 

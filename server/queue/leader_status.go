@@ -40,6 +40,8 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	switch {
 	case s.LetterFailing:
 		status.Blocked = BlockedByDeadLetter
+	case p.results.failure != nil:
+		status.Blocked = blockedByResult
 	case filterWait != "":
 		status.Blocked = BlockedByFilter
 	case !p.state.HasRoom():
@@ -54,9 +56,11 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 type queueTotals struct {
 	mu  sync.Mutex
 	sum Totals
+	// minutes has those of the last hour in which a delivery has ended, in order.
+	minutes []Minute
 }
 
-func (t *queueTotals) add(e delivery.Events) {
+func (t *queueTotals) add(e delivery.Events, now int64) {
 	if e == (delivery.Events{}) {
 		return
 	}
@@ -70,6 +74,10 @@ func (t *queueTotals) add(e delivery.Events) {
 	t.sum.DeadLettered += e.DeadLettered
 	t.sum.Expired += e.Expired
 	t.sum.TooOld += e.TooOld
+	t.sum.superseded += e.Superseded
+	if e.Accepted+e.Failed > 0 {
+		t.minutes = addMinute(t.minutes, Minute{now / int64(time.Minute), e.Accepted, e.Failed})
+	}
 }
 
 func (t *queueTotals) addSkipped(skipped, failed uint64) {

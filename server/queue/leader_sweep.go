@@ -144,6 +144,7 @@ func (l *Leader) tendAll() {
 			p.tend()
 		}
 	}
+	l.workers.expire(l.o.Now())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.queues, func(name string, _ *ledQueue) bool {

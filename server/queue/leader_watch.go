@@ -80,7 +80,7 @@ func (p *ledPartition) watchLog() (err error) {
 
 func (p *ledPartition) logChanged() {
 	p.rests.Store(0)
-	if p.l.watchers.has(p.id) && !p.shared.gate.postpone(p.id) {
+	if p.l.watchers.has(p.id) && !p.gate.Load().postpone(p.id) {
 		p.l.watchers.notify(p.id)
 	}
 }

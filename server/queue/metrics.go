@@ -38,13 +38,13 @@ func NewCollector(s *Service) *Collector {
 		oldest: desc("oldest_record_age_seconds", "How long the oldest unfinished record of a queue has been due, "+
 			"in the partitions that this node leads.", "queue"),
 		blocked: desc("blocked_partitions", "Partitions led by this node in which a queue is blocked, by reason: "+
-			"max_locked, max_delayed or filter_waiting (no new records are delivered), or dead_letter_failed (dead records are held).",
+			"max_locked, max_delayed, filter_waiting or result_failed (no new records are delivered), or dead_letter_failed (dead records are held).",
 			"queue", "reason"),
 		unavailable: desc("unavailable_partitions", "Partitions led by this node whose delivery state could not be loaded. "+
 			"The other gauges omit them.", "queue"),
 		events: desc("events_total", "Events of a queue's records on this node: "+
-			"delivered, accepted, released, rejected, lock_expired, dead_lettered, expired, too_old (for max_age_ms), skipped (by the filter) "+
-			"or filter_failed (skipped because the filter could not be evaluated).", "queue", "event"),
+			"delivered, accepted, released, rejected, lock_expired, dead_lettered, expired, too_old (for max_age_ms), "+
+			"superseded (for latest_per_key), skipped (by the filter) or filter_failed (skipped because the filter could not be evaluated).", "queue", "event"),
 		omitted: desc("series_left_out", "Queues omitted because of the series limit."),
 	}
 }
@@ -113,7 +113,7 @@ func (c *Collector) collectGauges(ch chan<- prometheus.Metric, queue string, s *
 	} {
 		gauge(c.records, float64(n), state)
 	}
-	for _, reason := range []Blocked{BlockedByLocked, BlockedByDelayed, BlockedByDeadLetter, BlockedByFilter} {
+	for _, reason := range []Blocked{BlockedByLocked, BlockedByDelayed, BlockedByDeadLetter, BlockedByFilter, blockedByResult} {
 		gauge(c.blocked, float64(s.blocked[reason]), string(reason))
 	}
 	var age time.Duration
@@ -129,7 +129,7 @@ func (c *Collector) collectEvents(ch chan<- prometheus.Metric, queue string) {
 	for event, n := range map[string]uint64{
 		"delivered": t.Delivered, "accepted": t.Accepted, "released": t.Released, "rejected": t.Rejected,
 		"lock_expired": t.LocksExpired, "dead_lettered": t.DeadLettered, "expired": t.Expired,
-		"skipped": t.Skipped, "filter_failed": t.FilterFailed, "too_old": t.TooOld,
+		"skipped": t.Skipped, "filter_failed": t.FilterFailed, "too_old": t.TooOld, "superseded": t.superseded,
 	} {
 		ch <- prometheus.MustNewConstMetric(c.events, prometheus.CounterValue, float64(n), queue, event)
 	}

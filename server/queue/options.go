@@ -50,6 +50,18 @@ type Cluster interface {
 	Draining() <-chan struct{}
 }
 
+// fullCluster has the methods that cannot join the released Cluster. Without them, queues keep no results, and
+// their activity is that of one node.
+type fullCluster interface {
+	AlterConfigs(ctx context.Context, name string, configs map[string]*string) (server.Topic, error)
+	BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error)
+	Confirmed(ctx context.Context, topic string, p int32) (partition.Offsets, error)
+	KeyStream(ctx context.Context, topic string, p int32, key []byte, from int64) (partition.KeyStream, error)
+	Cluster() server.ClusterInfo
+}
+
+var _ fullCluster = (*server.Broker)(nil)
+
 // Options configure a Service.
 type Options struct {
 	Cluster Cluster

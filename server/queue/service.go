@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -17,6 +18,7 @@ type Service struct {
 	states   *statelog.Store
 	router   route.Router[controlRequest, controlResponse]
 	limiters limiters
+	awaiting atomic.Int64   // the calls of AwaitJob to leaders
 	signers  sync.Pool      // of *receiptSigner
 	cutOff   wake.Broadcast // wakes the waiting requests every cutOffCheck while the node is cut off
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -18,13 +19,22 @@ const (
 
 // activeQueue is what a Service keeps for a queue while workers use it.
 type activeQueue struct {
-	ready     *readySet  // of the partitions that this node leads
+	lanes     sync.Map   // by lane, the *readySet of the partitions that this node leads
 	receivers *receivers // of the requests that this node has accepted
 	cancel    context.CancelFunc
 
 	// Guarded by Service.mu.
 	users  int
 	recent bool // used in the current idleInterval
+}
+
+func (a *activeQueue) ready(lane string) *readySet {
+	set, ok := a.lanes.Load(lane)
+	if !ok {
+		r := a.receivers
+		set, _ = a.lanes.LoadOrStore(lane, &readySet{ctx: r.ctx, s: r.s, name: r.name, id: r.id, lane: lane})
+	}
+	return set.(*readySet)
 }
 
 // use returns the state of a queue, and keeps it until done is called.
@@ -34,11 +44,7 @@ func (s *Service) use(name string, id ID) *activeQueue {
 	a := s.active[id]
 	if a == nil {
 		ctx, cancel := context.WithCancel(s.ctx)
-		a = &activeQueue{
-			ready:     &readySet{ctx: ctx, s: s, name: name, id: id},
-			receivers: &receivers{ctx: ctx, s: s, name: name, id: id},
-			cancel:    cancel,
-		}
+		a = &activeQueue{receivers: &receivers{ctx: ctx, s: s, name: name, id: id}, cancel: cancel}
 		s.active[id] = a
 	}
 	a.users++
@@ -76,7 +82,9 @@ func (s *Service) followMetadata() {
 			list := slices.Collect(maps.Values(s.active))
 			s.mu.Unlock()
 			for _, a := range list {
-				a.ready.refreshIfUsed()
+				for _, set := range a.lanes.Range {
+					set.(*readySet).refreshIfUsed()
+				}
 				a.receivers.refreshIfWaiting()
 			}
 			retry.Sleep(s.ctx, refreshPause)

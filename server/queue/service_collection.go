@@ -15,6 +15,8 @@ type demand struct {
 	// recheck is set if the request will not wait for a watch to report a record.
 	recheck bool
 	isolate bool
+	worker  string
+	lane    string // see Settings.lane
 }
 
 // maxHold is how long a request may keep locked records while it waits for something else. Their

@@ -22,9 +22,11 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// controlRequest is any request between nodes that carries no records. Exactly one field is set.
+// controlRequest is any request between nodes that carries no records. Exactly one field is set, apart from Lane.
 type controlRequest struct {
 	AwaitRecords *queueRef       `json:",omitempty"`
+	Lane         string          `json:",omitempty"` // of AwaitRecords
+	Activity     *queueRef       `json:",omitempty"`
 	Status       []queueRef      `json:",omitempty"`
 	Redrive      *redriveRequest `json:",omitempty"`
 	Jobs         *jobRequest     `json:",omitempty"`
@@ -44,6 +46,7 @@ type controlResponse struct {
 	Redriven int64           `json:",omitempty"`
 	Jobs     jobResponse     `json:",omitzero"`
 	Permits  *permitResponse `json:",omitempty"`
+	Activity *Activity       `json:",omitempty"`
 	Marker   int64           `json:",omitempty"`
 }
 
@@ -63,7 +66,7 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 		if q, err = s.resolve(ctx, *r.AwaitRecords); err == nil {
 			a := s.use(q.Name, q.ID)
 			defer s.done(a)
-			response.Ready, err = a.ready.awaitReady(ctx, wake.Align(s.o.Now(), readyTimeout))
+			response.Ready, err = a.ready(r.Lane).awaitReady(ctx, wake.Align(s.o.Now(), readyTimeout))
 		}
 	case r.Redrive != nil:
 		if _, err = s.resolve(ctx, r.Redrive.Queue); err == nil {
@@ -72,6 +75,10 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 	case r.Jobs != nil:
 		if _, err = s.resolve(ctx, r.Jobs.Queue); err == nil {
 			response.Jobs, err = s.leader.serveJobs(ctx, r.Jobs)
+		}
+	case r.Activity != nil:
+		if _, err = s.resolve(ctx, *r.Activity); err == nil {
+			response.Activity = s.leader.activity(r.Activity.Name)
 		}
 	case r.Marker != nil:
 		response.Marker, err = s.leader.findPurges(ctx, r.Marker)
@@ -86,8 +93,8 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 }
 
 // awaitRecordsAt reports whether a node may have records within readyTimeout. It locks none.
-func (s *Service) awaitRecordsAt(ctx context.Context, node server.NodeID, name string, id ID) (bool, error) {
-	response, err := s.router.Send(ctx, node, &controlRequest{AwaitRecords: &queueRef{Name: name, ID: id}}, readyTimeout+callTimeout)
+func (s *Service) awaitRecordsAt(ctx context.Context, node server.NodeID, lane, name string, id ID) (bool, error) {
+	response, err := s.router.Send(ctx, node, &controlRequest{AwaitRecords: &queueRef{Name: name, ID: id}, Lane: lane}, readyTimeout+callTimeout)
 	return response.Ready, err
 }
 

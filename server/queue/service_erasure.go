@@ -32,17 +32,26 @@ type markerRequest struct {
 }
 
 // ErasureHolders implements api.ErasureHolders. A queue that cannot respond is a holder.
-func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.Erasure) (holders []server.Holder, _ error) {
+func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.Erasure) ([]server.Holder, error) {
+	return s.erasureHolders(ctx, t, e, nil)
+}
+
+// erasureHolders follows an erasure to the topics that queues write to. It has come through the topics of path.
+func (s *Service) erasureHolders(ctx context.Context, t server.Topic, e server.Erasure, path []string) (holders []server.Holder, _ error) {
+	if slices.Contains(path, t.Name) { // A queue may read the results that it once kept.
+		return nil, nil
+	}
 	if err := s.Sync(ctx); err != nil {
 		return nil, err
 	}
-	var letters []string
+	var outputs []string
 	var keys []record.KeyDigest
 	for _, q := range s.List() {
 		if !slices.Contains(q.Settings.Topics, t.Name) {
 			continue
 		}
-		letters = append(letters, q.Settings.DeadLetterTopic)
+		outputs = append(outputs, q.Settings.DeadLetterTopic)
+		outputs = append(outputs, s.jobTopics(q)...)
 		for _, i := range slices.Sorted(maps.Keys(e.Markers)) {
 			id := Partition{q.Name, t.ID, i}
 			keys = append(keys, purgeKey(q.ID, id, e.Markers[i]+1))
@@ -65,20 +74,20 @@ func (s *Service) ErasureHolders(ctx context.Context, t server.Topic, e server.E
 			holders = append(holders, server.Holder{Kind: domain.HolderQueue, Name: q.Name, Partition: &i, Detail: detail})
 		}
 	}
-	if len(holders) > 0 || len(letters) == 0 {
+	if len(holders) > 0 || len(outputs) == 0 {
 		return holders, nil
 	}
 	if err := s.Sync(ctx); err != nil { // The queues may just have written a topic's first marker.
 		return nil, err
 	}
-	for _, name := range purgedTopics(letters...) {
-		holders = append(holders, s.purgeHolders(ctx, name, keys, e)...)
+	for _, name := range purgedTopics(outputs...) {
+		holders = append(holders, s.purgeHolders(ctx, name, keys, e, append(path, t.Name))...)
 	}
 	return holders, nil
 }
 
 // purgeHolders returns the places that have yet to complete the purges of a topic that followed an erasure.
-func (s *Service) purgeHolders(ctx context.Context, name string, keys []record.KeyDigest, e server.Erasure) []server.Holder {
+func (s *Service) purgeHolders(ctx context.Context, name string, keys []record.KeyDigest, e server.Erasure, path []string) []server.Holder {
 	t, err := s.o.Cluster.Topic(name)
 	if err != nil || !s.o.Cluster.TopicLimits(t).Erases {
 		return nil
@@ -94,8 +103,8 @@ func (s *Service) purgeHolders(ctx context.Context, name string, keys []record.K
 	var holders []server.Holder
 	if err == nil && len(e.Markers) > 0 {
 		holders, err = s.o.Erasure.Holders(ctx, t, e)
-		if err == nil && len(holders) == 0 && !t.Internal { // Queues can read dead letters, but not in a cycle.
-			holders, err = s.ErasureHolders(ctx, t, e)
+		if err == nil && len(holders) == 0 && !t.Internal { // Queues can read dead letters and results.
+			holders, err = s.erasureHolders(ctx, t, e, path)
 		}
 	}
 	if err != nil {

@@ -79,7 +79,7 @@ func (s *Service) exchangeWith(ctx context.Context, node server.NodeID, x exchan
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	b, err := s.o.Peers.Send(ctx, node, x.encode(s.entries.Allows(format.JobLimits)))
+	b, err := s.o.Peers.Send(ctx, node, x.encode(s.exchangeFormat()))
 	if err != nil {
 		return exchangeResponse{}, err
 	}
@@ -88,6 +88,17 @@ func (s *Service) exchangeWith(ctx context.Context, node server.NodeID, x exchan
 		err = fmt.Errorf("%w: the results do not match the acknowledgements", forward.ErrMalformed)
 	}
 	return response, err
+}
+
+// exchangeFormat returns the latest that all nodes know.
+func (s *Service) exchangeFormat() byte {
+	switch {
+	case s.entries.Allows(format.JobControls):
+		return controlsFormat
+	case s.entries.Allows(format.JobLimits):
+		return extendedFormat
+	}
+	return exchangeFormat
 }
 
 func (r *exchangeResponse) matches(x exchange) bool {
@@ -139,7 +150,7 @@ func (s *Service) serveExchange(ctx context.Context, x exchange) exchangeRespons
 	})
 	if x.want.records > 0 {
 		a := s.use(q.Name, q.ID)
-		response.parts, response.err = a.ready.acquire(limited, x.queue.Generation, x.want)
+		response.parts, response.err = a.ready(x.want.lane).acquire(limited, x.queue.Generation, x.want)
 		s.done(a)
 	}
 	kept := s.hold(q, x.want, s.o.Node, response.parts)

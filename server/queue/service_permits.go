@@ -21,6 +21,7 @@ type permitRequest struct {
 	Queue queueRef
 	Node  server.NodeID
 	Want  int
+	Rank  int `json:",omitempty"` // see Settings.Rank
 }
 
 type permitResponse struct {
@@ -35,12 +36,12 @@ type limiters struct {
 	byQueue map[queueRef]*pace.Limiter // without Generation
 }
 
-func (s *Service) requestPermits(ctx context.Context, q *Queue, want int) (permitResponse, error) {
+func (s *Service) requestPermits(ctx context.Context, q *Queue, rank, want int) (permitResponse, error) {
 	controller := s.entries.Controller()
 	if controller == 0 {
 		return permitResponse{}, fmt.Errorf("%w: the cluster has no controller", shard.ErrUnavailable)
 	}
-	response, err := s.router.Send(ctx, controller, &controlRequest{Permits: &permitRequest{refOf(q), s.o.Node, want}}, permitTimeout)
+	response, err := s.router.Send(ctx, controller, &controlRequest{Permits: &permitRequest{refOf(q), s.o.Node, want, rank}}, permitTimeout)
 	if err != nil {
 		return permitResponse{}, err
 	}
@@ -75,7 +76,7 @@ func (s *Service) servePermits(ctx context.Context, r *permitRequest) (*permitRe
 	if s.limiters.byQueue[key] == nil {
 		s.limiters.byQueue[key] = new(pace.Limiter)
 	}
-	granted, wait := s.limiters.byQueue[key].Take(s.o.Now(), limit.rate(), int32(r.Node), r.Want)
+	granted, wait := s.limiters.byQueue[key].TakeRanked(s.o.Now(), limit.rate(), int32(r.Node), r.Rank, r.Want)
 	return &permitResponse{granted, wait}, nil
 }
 

@@ -31,6 +31,7 @@ type readySet struct {
 	s    *Service
 	name string
 	id   ID
+	lane string // the only topic, or "" for all
 
 	refreshing sync.Mutex // precedes mu
 
@@ -103,7 +104,7 @@ func (r *readySet) refresh() {
 	q, err := r.s.lookupID(r.name, r.id)
 	if err == nil {
 		for p := range r.s.partitionsOf(q) {
-			if p.leader.Here {
+			if p.leader.Here && (r.lane == "" || r.lane == p.topic.Name) {
 				origin, _ := q.Origin(p.topic, p.Index)
 				key := watchKey{p.Partition, p.leader.Epoch, origin.Generation}
 				led = append(led, &watchedPartition{watchKey: key, topic: p.topic.Name, subscribed: q.Subscriptions[p.topic.Name].Generation})
@@ -413,6 +414,7 @@ func (r *readySet) acquireFrom(ctx context.Context, w *watchedPartition, c *coll
 	want := c.remaining()
 	deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{
 		MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock, HoldsRecords: !c.empty(), Isolate: want.isolate,
+		Worker: want.worker,
 	})
 	if err != nil && errors.Is(context.Cause(ctx), context.Canceled) {
 		err = context.Canceled

@@ -38,6 +38,7 @@ type ReceiveRequest struct {
 	Wait       time.Duration // for the first record
 	Lock       time.Duration // 0: the queue's
 	Isolate    bool          // the worker handles Delivery.Alone
+	Worker     string        // see AcquireRequest.Worker
 }
 
 // Received is a locked record with the receipt that acknowledges it.
@@ -47,6 +48,8 @@ type Received struct {
 	Partition int32
 	Receipt   string
 	Timeout   time.Duration // the queue's
+	// KeepsResult means that the queue stores the Value of an accept.
+	KeepsResult bool
 }
 
 // Receive locks records of the topics of q, for which the caller has checked permissions. acks
@@ -58,9 +61,10 @@ type Received struct {
 func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (records []Received, acks []error, err error) {
 	a := s.use(q.Name, q.ID)
 	defer s.done(a)
+	defer s.leader.workers.add(q.Name, r.Worker, s.o.Now)()
 	want := demand{
 		records: min(max(r.MaxRecords, 1), maxReceiveRecords), bytes: min(cmp.Or(max(r.MaxBytes, 0), maxReceiveBytes), maxReceiveBytes),
-		lock: r.Lock, recheck: r.Wait < minTrustingWait, isolate: r.Isolate && s.entries.Allows(format.JobLimits),
+		lock: r.Lock, recheck: r.Wait < minTrustingWait, isolate: r.Isolate && s.entries.Allows(format.JobLimits), worker: workerName(r.Worker),
 	}
 	c := &receiveCall{s: s, receivers: a.receivers, collection: newCollection(q, want), deadline: time.Now().Add(r.Wait)}
 	if len(r.Acks) > 0 {
@@ -72,7 +76,7 @@ func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (reco
 	c.abandonCalls()
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		for i, part := range c.parts {
-			s.giveBack(q, c.sources[i], part)
+			s.giveBack(q, c.sources[i].node, part)
 		}
 		return nil, acks, err
 	}
@@ -86,7 +90,7 @@ type receiveCall struct {
 	receivers *receivers
 	deadline  time.Time
 	hasAcks   bool
-	sources   []server.NodeID // of each of parts
+	sources   []*queueLeader // of each of parts
 
 	calls   []*queueLeader // in flight
 	replies chan nodeReply // nil before the first of them
@@ -94,7 +98,7 @@ type receiveCall struct {
 
 	// The outcome of the current round.
 	responded bool
-	failures  map[server.NodeID]error // node 0 stands for the partitions without a leader
+	failures  map[*queueLeader]error // nil stands for the partitions without a leader
 }
 
 type nodeReply struct {
@@ -108,7 +112,7 @@ type nodeReply struct {
 func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []error {
 	results, groups := c.s.groupAcks(c.queue, acks)
 	byNode := c.s.acksByLeader(groups)
-	order, _ := c.receivers.candidates()
+	order, _ := c.receivers.candidates(c.want.recheck)
 	var wg sync.WaitGroup
 	var first *queueLeader
 	if len(order) > 0 && !order[0].wasIdle {
@@ -124,7 +128,9 @@ func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []erro
 		wg.Wait()
 		return results
 	case len(byNode[first.node]) > 0:
-		parts, err := c.s.acknowledgeAt(ctx, c.queue, first.node, byNode[first.node], c.want)
+		want := c.want
+		want.lane = first.lane
+		parts, err := c.s.acknowledgeAt(ctx, c.queue, first.node, byNode[first.node], want)
 		c.handle(nodeReply{first, parts, err})
 	default:
 		c.ask(ctx, first, false)
@@ -178,15 +184,15 @@ func (c *receiveCall) run(ctx context.Context) error {
 }
 
 // setFailure records the outcome of a call to a node. nil replaces an earlier failure.
-func (c *receiveCall) setFailure(node server.NodeID, err error) {
+func (c *receiveCall) setFailure(l *queueLeader, err error) {
 	if err == nil {
-		delete(c.failures, node)
+		delete(c.failures, l)
 		return
 	}
 	if c.failures == nil {
-		c.failures = map[server.NodeID]error{}
+		c.failures = map[*queueLeader]error{}
 	}
-	c.failures[node] = err
+	c.failures[l] = err
 }
 
 // failure returns a reason why the current round may have missed records, or nil.
@@ -247,21 +253,21 @@ func (c *receiveCall) checkQueue() (generation uint32, extended bool, err error)
 
 // round asks each node that may have records, until the response is full.
 func (c *receiveCall) round(ctx context.Context) {
-	order, err := c.receivers.candidates()
+	order, err := c.receivers.candidates(c.want.recheck)
 	c.responded = false
 	clear(c.failures)
-	c.setFailure(0, err)
+	c.setFailure(nil, err)
 	for _, l := range order {
 		switch {
 		case c.done() || ctx.Err() != nil:
 			return
-		case slices.Contains(c.sources, l.node):
+		case slices.Contains(c.sources, l.queueLeader):
 		case slices.Contains(c.calls, l.queueLeader):
 			c.setSlow(l.queueLeader)
 		case !l.wasIdle || c.want.recheck && c.empty():
-			c.ask(ctx, l.queueLeader, len(order) == 1)
+			c.ask(ctx, l.queueLeader, !slices.ContainsFunc(order, func(other candidate) bool { return other.node != l.node }))
 		case l.hadFailed:
-			c.setFailure(l.node, noResponse(l.node))
+			c.setFailure(l.queueLeader, noResponse(l.node))
 		default:
 			c.responded = true
 		}
@@ -280,14 +286,15 @@ func (unavailableError) Unwrap() error   { return server.ErrNoLeader }
 
 func (c *receiveCall) setSlow(l *queueLeader) {
 	err := noResponse(l.node)
-	c.setFailure(l.node, err)
+	c.setFailure(l, err)
 	c.receivers.setIdle(l, err)
 }
 
 // ask requests records from a node. If the node is slow, it returns with the call still in flight.
 func (c *receiveCall) ask(ctx context.Context, l *queueLeader, only bool) {
 	s, request := c.s, newExchange(c.queue, nil, c.remaining())
-	if only && l.node == s.o.Node {
+	request.want.lane = l.lane
+	if only && l.node == s.o.Node && c.empty() {
 		parts, err := s.acquireAt(ctx, l.node, request)
 		c.handle(nodeReply{l, parts, err})
 		return
@@ -346,15 +353,15 @@ func (c *receiveCall) handle(r nodeReply) {
 	switch {
 	case errors.Is(r.err, context.Canceled):
 	case r.err != nil:
-		c.setFailure(r.from.node, r.err)
+		c.setFailure(r.from, r.err)
 		c.receivers.setIdle(r.from, r.err)
 	case len(r.parts) == 0:
 		c.responded = true
-		c.setFailure(r.from.node, nil)
+		c.setFailure(r.from, nil)
 		c.receivers.setIdle(r.from, nil)
 	case c.add(r.parts...):
 		for range r.parts {
-			c.sources = append(c.sources, r.from.node)
+			c.sources = append(c.sources, r.from)
 		}
 	default: // that node comes first in a later request
 		c.s.giveBack(c.queue, r.from.node, r.parts...)
@@ -402,15 +409,17 @@ func (c *receiveCall) received() []Received {
 	}
 	signer := c.s.takeSigner()
 	defer c.s.signers.Put(signer)
-	timeout := c.queue.Settings.Timeout
+	settings := &c.queue.Settings
 	if q, err := c.s.lookupID(c.queue.Name, c.queue.ID); err == nil { // it may have changed during the wait
-		timeout = q.Settings.Timeout
+		settings = &q.Settings
 	}
 	records := make([]Received, 0, c.records)
 	for _, part := range c.parts {
 		for _, d := range part.deliveries {
 			text := signer.encode(c.queue.ID, receipt{part.topicID, part.index, d.Generation, d.Offset, d.Lease})
-			records = append(records, Received{Delivery: d, Topic: part.topic, Partition: part.index, Receipt: text, Timeout: timeout})
+			records = append(records, Received{
+				Delivery: d, Topic: part.topic, Partition: part.index, Receipt: text, Timeout: settings.Timeout, KeepsResult: settings.ResultTTL > 0,
+			})
 		}
 	}
 	return records

@@ -1,9 +1,11 @@
 package queue
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -29,16 +31,23 @@ type receivers struct {
 
 	mu         sync.Mutex
 	metadata   <-chan struct{} // closed when leaders may be out of date
-	generation uint32          // of the queue at that time
+	queue      *Queue          // at that time; nil if it was deleted
+	generation uint32          // of the last definition
 	leaders    []*queueLeader
 	leaderless error     // set if a partition has no leader
 	turn       int       // the index of the leader that the next request tries first
 	waiters    list.List // of chan struct{}
 }
 
-// queueLeader is a node that leads partitions of the queue.
-type queueLeader struct {
+// laneLeader is a node that leads partitions of a lane of the queue. Without a priority, there is one lane.
+type laneLeader struct {
 	node server.NodeID
+	lane string
+}
+
+// queueLeader is the state of a laneLeader.
+type queueLeader struct {
+	laneLeader
 	// Guarded by receivers.mu.
 	idle    bool
 	failure error              // of the request that made it idle
@@ -49,6 +58,7 @@ type queueLeader struct {
 type candidate struct {
 	*queueLeader
 	wasIdle, hadFailed bool
+	priority           int // the Settings.Rank of its lane
 }
 
 func (r *receivers) refreshIfWaiting() {
@@ -61,16 +71,17 @@ func (r *receivers) refreshIfWaiting() {
 
 // refresh updates the leaders if the metadata has changed. It needs r.mu.
 func (r *receivers) refresh() {
-	if r.metadata != nil && !wake.Closed(r.metadata) {
+	if q, _ := r.s.Lookup(r.name); q == r.queue && r.metadata != nil && !wake.Closed(r.metadata) {
 		return
 	}
 	r.metadata = r.s.o.Cluster.MetadataChanged()
 	q, err := r.s.lookupID(r.name, r.id)
+	r.queue = q
 	if err != nil || q.Generation != r.generation || r.s.availability().readOnly != nil {
 		for r.wakeOne() { // each checks whether it may continue
 		}
 	}
-	var nodes []server.NodeID
+	var nodes []laneLeader
 	r.leaderless = nil
 	if err == nil {
 		r.generation = q.Generation
@@ -78,38 +89,47 @@ func (r *receivers) refresh() {
 			if p.leader.Node == 0 && r.leaderless == nil {
 				r.leaderless = fmt.Errorf("%w: %s/%d is offline", server.ErrNoLeader, p.topic.Name, p.Index)
 			}
-			if !slices.Contains(nodes, p.leader.Node) {
-				nodes = append(nodes, p.leader.Node)
+			if l := (laneLeader{p.leader.Node, q.Settings.lane(p.topic.Name)}); !slices.Contains(nodes, l) {
+				nodes = append(nodes, l)
 			}
 		}
 	}
 	r.leaders = slices.DeleteFunc(r.leaders, func(l *queueLeader) bool {
-		gone := !slices.Contains(nodes, l.node)
+		gone := !slices.Contains(nodes, l.laneLeader)
 		if gone && l.idle {
 			l.cancel()
 		}
 		return gone
 	})
-	for _, node := range nodes {
-		if node != 0 && !slices.ContainsFunc(r.leaders, func(l *queueLeader) bool { return l.node == node }) {
-			r.leaders = append(r.leaders, &queueLeader{node: node})
+	for _, added := range nodes {
+		if added.node != 0 && !slices.ContainsFunc(r.leaders, func(l *queueLeader) bool { return l.laneLeader == added }) {
+			r.leaders = append(r.leaders, &queueLeader{laneLeader: added})
 			r.wakeOne()
 		}
 	}
 }
 
 // candidates returns the leaders in the order in which a request tries them: those that are not
-// idle take turns at the front, and those that have failed come last.
-func (r *receivers) candidates() ([]candidate, error) {
+// idle take turns at the front, and those that have failed come last. With a priority, the lanes come in order,
+// and a request that rechecks the idle leaders does that before it tries a lower lane.
+func (r *receivers) candidates(recheck bool) ([]candidate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refresh()
 	order := make([]candidate, len(r.leaders))
 	for i := range order {
 		l := r.leaders[(r.turn+i)%len(order)]
-		order[i] = candidate{l, l.idle, l.idle && l.failure != nil}
+		order[i] = candidate{l, l.idle, l.idle && l.failure != nil, r.queue.Settings.Rank(l.lane)}
 	}
-	slices.SortStableFunc(order, func(a, b candidate) int { return a.rank() - b.rank() })
+	if len(order) > 0 && r.queue.Settings.ByPriority { // One turn cannot be fair in several lanes.
+		rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	}
+	slices.SortStableFunc(order, func(a, b candidate) int {
+		if recheck && !a.hadFailed && !b.hadFailed {
+			return cmp.Or(a.priority-b.priority, a.rank()-b.rank())
+		}
+		return cmp.Or(a.rank()-b.rank(), a.priority-b.priority)
+	})
 	if len(order) > 0 {
 		r.turn = slices.Index(r.leaders, order[0].queueLeader) + 1
 	}
@@ -156,7 +176,7 @@ func (r *receivers) setIdle(l *queueLeader, failure error) {
 // watch waits until an idle leader has records, fails, or is no longer needed.
 func (r *receivers) watch(ctx context.Context, l *queueLeader) {
 	for {
-		ready, err := r.s.awaitRecordsAt(ctx, l.node, r.name, r.id)
+		ready, err := r.s.awaitRecordsAt(ctx, l.node, l.lane, r.name, r.id)
 		if err != nil {
 			retry.Sleep(ctx, retryPause)
 		}

@@ -57,9 +57,9 @@ func FuzzReceipt(f *testing.F) {
 }
 
 func sampleExchange() (exchange, exchangeResponse) {
-	ack := Ack{First: 5, Last: 5, Lease: 1 << 40, Generation: 2, Outcome: Outcome{Release, UseBackoff, time.Second, "timeout", "line 1", true}}
+	ack := Ack{First: 5, Last: 5, Lease: 1 << 40, Generation: 2, Outcome: Outcome{Release, UseBackoff, time.Second, "timeout", "line 1", true, "7"}}
 	rec := record.Record{Offset: 8, Timestamp: -1, Value: []byte{}, Headers: []record.HeaderKV{{Key: "a"}, {Key: "b", Value: []byte("c")}}}
-	return exchange{queueRef{"q", ID{1}, 3}, []partitionAcks{{server.TopicID{2}, 4, []Ack{ack}}}, demand{10, 1000, time.Minute, true, true}},
+	return exchange{queueRef{"q", ID{1}, 3}, []partitionAcks{{server.TopicID{2}, 4, []Ack{ack}}}, demand{10, 1000, time.Minute, true, true, "w1", "t"}},
 		exchangeResponse{
 			acks:  []ackResults{{each: []error{nil}}},
 			parts: []lockedRecords{{"t", server.TopicID{2}, 4, []Delivery{{Record: rec, Count: 2, Lease: 9, Generation: 3, Redrives: 1, Alone: true}}}},
@@ -68,10 +68,14 @@ func sampleExchange() (exchange, exchangeResponse) {
 
 func TestExchangeEncoding(t *testing.T) {
 	request, response := sampleExchange()
-	if got, err := decodeExchange(request.encode(true)); err != nil || !reflect.DeepEqual(got, request) {
+	if got, err := decodeExchange(request.encode(controlsFormat)); err != nil || !reflect.DeepEqual(got, request) {
 		t.Errorf("request: %+v, %v", got, err)
 	}
-	released := request.encode(false)
+	extended, released := request.encode(extendedFormat), request.encode(exchangeFormat)
+	request.want.worker, request.want.lane, request.acks[0].acks[0].Value = "", "", ""
+	if got, err := decodeExchange(extended); err != nil || !reflect.DeepEqual(got, request) || extended[0] != 2 {
+		t.Errorf("request in the format of 0.5.0: %+v, %v", got, err)
+	}
 	request.want.isolate, request.acks[0].acks[0].Traceback, request.acks[0].acks[0].Start = false, "", false
 	if got, err := decodeExchange(released); err != nil || !reflect.DeepEqual(got, request) || released[0] != exchangeFormat {
 		t.Errorf("request in the released format: %+v, %v", got, err)
@@ -92,14 +96,15 @@ func TestExchangeEncoding(t *testing.T) {
 
 func FuzzExchange(f *testing.F) {
 	request, _ := sampleExchange()
-	f.Add(request.encode(false))
-	f.Add(request.encode(true))
+	f.Add(request.encode(exchangeFormat))
+	f.Add(request.encode(extendedFormat))
+	f.Add(request.encode(controlsFormat))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		x, err := decodeExchange(b)
 		if err != nil {
 			return
 		}
-		if again, err := decodeExchange(x.encode(true)); err != nil || !reflect.DeepEqual(again, x) {
+		if again, err := decodeExchange(x.encode(controlsFormat)); err != nil || !reflect.DeepEqual(again, x) {
 			t.Errorf("%+v became %+v, %v", x, again, err)
 		}
 	})

@@ -20,6 +20,8 @@ const (
 	exchangeFormat = 1
 	// extendedFormat adds the fields of format.JobLimits.
 	extendedFormat = 2
+	// controlsFormat also adds those of format.JobControls.
+	controlsFormat = 3
 )
 
 // exchangeErrors returns the errors that an exchange can carry. Any other arrives as shard.ErrUnavailable.
@@ -97,8 +99,8 @@ func (r *wireReader) error() error {
 	return wireerr.New(r.string(), cause)
 }
 
-func (x *exchange) encode(extended bool) []byte {
-	w := wireWriter{append(make([]byte, 0, 256), exchangeFormat)}
+func (x *exchange) encode(format byte) []byte {
+	w, extended := wireWriter{append(make([]byte, 0, 256), format)}, format >= extendedFormat
 	w.string(x.queue.Name)
 	w.id(x.queue.ID)
 	w.uint(uint64(x.queue.Generation))
@@ -107,8 +109,11 @@ func (x *exchange) encode(extended bool) []byte {
 	w.int(int64(x.want.lock))
 	w.bool(x.want.recheck)
 	if extended {
-		w.b[0] = extendedFormat
 		w.bool(x.want.isolate)
+	}
+	if format >= controlsFormat {
+		w.string(x.want.worker)
+		w.string(x.want.lane)
 	}
 	w.count(len(x.acks))
 	for _, g := range x.acks {
@@ -128,6 +133,9 @@ func (x *exchange) encode(extended bool) []byte {
 				w.string(a.Traceback)
 				w.bool(a.Start)
 			}
+			if format >= controlsFormat {
+				w.string(a.Value)
+			}
 		}
 	}
 	return w.b
@@ -136,14 +144,18 @@ func (x *exchange) encode(extended bool) []byte {
 func decodeExchange(b []byte) (x exchange, err error) {
 	r := wireReader{binread.New(b)}
 	first := r.Byte()
-	extended := first == extendedFormat
-	if first != exchangeFormat && !extended {
+	extended := first >= extendedFormat
+	if first < exchangeFormat || first > controlsFormat {
 		r.Fail("unknown format")
 	}
 	x.queue.Name = r.string()
 	r.Fill(x.queue.ID[:])
 	x.queue.Generation = r.uint32()
-	x.want = demand{int(r.UvarintMax(maxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes)), r.duration(), r.Bool(), extended && r.Bool()}
+	x.want.records, x.want.bytes = int(r.UvarintMax(maxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes))
+	x.want.lock, x.want.recheck, x.want.isolate = r.duration(), r.Bool(), extended && r.Bool()
+	if first >= controlsFormat {
+		x.want.worker, x.want.lane = r.string(), r.string()
+	}
 	x.acks = make([]partitionAcks, r.count(18, maxAcks))
 	for i := range x.acks {
 		g := &x.acks[i]
@@ -156,6 +168,9 @@ func decodeExchange(b []byte) (x exchange, err error) {
 			a.Last, a.Outcome = a.First, Outcome{Action: Action(r.Byte()), Delay: r.duration(), Lock: r.duration(), Reason: r.string()}
 			if extended {
 				a.Traceback, a.Start = r.string(), r.Bool()
+			}
+			if first >= controlsFormat {
+				a.Value = r.string()
 			}
 			if a.Action < Accept || a.Action > Return {
 				r.Fail("unknown action")

@@ -1,6 +1,9 @@
 package queue
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Settings are what users configure for a queue. They are stored as JSON in the metadata log.
 type Settings struct {
@@ -31,9 +34,41 @@ type Settings struct {
 	WhereOwner *Owner     `json:"where_owner,omitempty"`
 	RateLimit  *RateLimit `json:"rate_limit,omitempty"`
 	Push       *Push      `json:"push,omitempty"`
+	// ResultTTL is how long the results of jobs are kept. 0: none are.
+	ResultTTL time.Duration `json:"result_ttl,omitempty"`
+	// ByPriority delivers the topics in the order of TopicOrder, which is empty without it. Topics stays sorted.
+	ByPriority bool     `json:"by_priority,omitempty"`
+	TopicOrder []string `json:"topic_order,omitempty"`
+	// LatestPerKey skips a record that waits for a delivery once its key has a later job.
+	LatestPerKey bool `json:"latest_per_key,omitempty"`
 	// KafkaConfigs are the configs of a share group that were set, as the client wrote them.
 	KafkaConfigs map[string]string `json:"kafka_configs,omitempty"`
 }
+
+// Rank returns the place of a topic in the queue's priority, from 0. Without a priority, all topics have rank 0.
+func (s *Settings) Rank(topic string) int { return max(slices.Index(s.TopicOrder, topic), 0) }
+
+// lane returns the name under which a topic's partitions take turns: the topic with a priority, and otherwise "".
+func (s *Settings) lane(topic string) string {
+	if s.ByPriority {
+		return topic
+	}
+	return ""
+}
+
+// orderTopics makes TopicOrder list exactly the topics. Those that it lacks, such as a Kafka client has added, come last.
+func (s *Settings) orderTopics() {
+	var order []string
+	for _, topic := range slices.Concat(s.TopicOrder, s.Topics) {
+		if s.ByPriority && slices.Contains(s.Topics, topic) && !slices.Contains(order, topic) {
+			order = append(order, topic)
+		}
+	}
+	s.TopicOrder = order
+}
+
+// ResultTopic returns the name of the topic that has the results of a queue.
+func ResultTopic(queue string) string { return queue + ".results" }
 
 // Start is a position in a topic. The zero value is its earliest record.
 type Start struct {

@@ -55,6 +55,7 @@ func CheckName(name string) error {
 
 func (s Settings) clone() Settings {
 	s.Topics, s.Backoff, s.KafkaConfigs = slices.Clone(s.Topics), slices.Clone(s.Backoff), maps.Clone(s.KafkaConfigs)
+	s.TopicOrder = slices.Clone(s.TopicOrder)
 	if s.Push != nil {
 		s.Push = new(*s.Push)
 	}
@@ -73,6 +74,7 @@ func (s *Settings) Check(name string) error {
 		checkRange("max_locked", s.MaxLocked, 1, maxLockedLimit),
 		s.checkBackoff(),
 		s.checkDeadLetterTopic(name),
+		s.checkResults(name),
 		s.checkWhere(),
 		s.RateLimit.check(),
 		s.Push.check(),
@@ -143,6 +145,20 @@ func (s *Settings) checkDeadLetterTopic(queue string) error {
 	return nil
 }
 
+func (s *Settings) checkResults(queue string) error {
+	if s.ResultTTL == 0 {
+		return nil
+	}
+	topic := ResultTopic(queue)
+	if err := server.CheckTopicName(topic); err != nil {
+		return invalid("result_ttl_ms: the topic for the results cannot be derived from the queue's name (%v); rename the queue", err)
+	}
+	if slices.Contains(s.Topics, topic) || s.DeadLetterTopic == topic {
+		return invalid("result_ttl_ms: the queue stores its results in %q, so that cannot be one of its topics or its dead_letter_topic", topic)
+	}
+	return checkMillis("result_ttl_ms", s.ResultTTL, minMaxAge, maxMaxAge)
+}
+
 func (s *Settings) checkWhere() error {
 	if s.Where == "" {
 		return nil
@@ -166,6 +182,12 @@ func (r *RateLimit) check() error {
 // newestSetting names the setting in use that needs the latest format, or returns "".
 func (s *Settings) newestSetting() (name string, needs format.Feature) {
 	switch {
+	case s.ResultTTL != 0:
+		return "result_ttl_ms", format.JobControls
+	case s.ByPriority || len(s.TopicOrder) > 0:
+		return "priority", format.JobControls
+	case s.LatestPerKey:
+		return "latest_per_key", format.JobControls
 	case format.HasDeadLetterConfigs(s.KafkaConfigs):
 		return "errors.deadletterqueue.*", format.GroupConfigs
 	case s.Timeout != 0:

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue/internal/result"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -33,7 +34,9 @@ type Lease uint64
 // AcquireRequest asks for records to be locked.
 type AcquireRequest struct {
 	// Member is the id of a Kafka share consumer. Other workers have none, and present a Lease.
-	Member     string
+	Member string
+	// Worker is the name that the locked jobs show. It is optional, and may be truncated.
+	Worker     string
 	MaxRecords int
 	MaxBytes   int           // the first record or batch may exceed it
 	Lock       time.Duration // 0: the queue's
@@ -42,6 +45,8 @@ type AcquireRequest struct {
 	// Probe makes an attempt that never counts as a delivery if it fails, and prefers the
 	// record that was attempted least recently.
 	Probe bool
+	// Untried limits a Probe to a record that has had no attempt.
+	Untried bool
 	// ReturnOnExpiry makes an expired lock a Return instead of a Release.
 	ReturnOnExpiry bool
 	// HoldsRecords says that the caller has locked records in other partitions. The call then ends with
@@ -90,6 +95,12 @@ const (
 	Gap                       // a Kafka consumer found no record at the offset
 )
 
+// The limits of Outcome.Value.
+const (
+	MaxResultBytes   = result.MaxBytes
+	MaxProgressBytes = 1024
+)
+
 // UseBackoff is the Delay of a release that follows the queue's backoff.
 const UseBackoff time.Duration = -1
 
@@ -101,6 +112,9 @@ type Outcome struct {
 	Reason    string        // of Reject, and of a Release that reaches the delivery limit
 	Traceback string        // of Release and Reject
 	Start     bool          // of Renew; see Delivery.Alone
+	// Value is compact JSON: the result of an Accept, or the progress of a Renew. It may be empty.
+	// An Accept with a Reason stores that in place of a result.
+	Value string
 }
 
 // Ack acknowledges a range of offsets, both included.
@@ -135,6 +149,7 @@ const (
 	BlockedByDelayed    Blocked = "max_delayed"
 	BlockedByDeadLetter Blocked = "dead_letter_failed"
 	BlockedByFilter     Blocked = "filter_waiting"
+	blockedByResult     Blocked = "result_failed"
 )
 
 // PartitionStatus is the state of one partition of a queue.
@@ -178,5 +193,6 @@ type Totals struct {
 	// Skipped did not match the filter. For FilterFailed of them, its evaluation failed.
 	Skipped, FilterFailed uint64
 	// TooOld have exceeded Settings.MaxAge.
-	TooOld uint64
+	TooOld     uint64
+	superseded uint64 // by a later job, with Settings.LatestPerKey
 }

@@ -43,6 +43,9 @@ const Mirror = "chronik.mirror"
 // KeyIndex is the name of the config that says when a topic has a key index.
 const KeyIndex = "chronik.key.index"
 
+// Results is the name of the config that marks the topic with the results of a queue.
+const Results = "chronik.results"
+
 const (
 	eraseLag      = "chronik.erase.max.lag.ms"
 	keyTTL        = "chronik.key.ttl.ms"
@@ -98,6 +101,10 @@ var definitions = []definition{
 		since: 6, // an older node would write a key to another partition
 		doc: "The hash that maps a key to a partition for HTTP writes: murmur2 as in the Java client, crc32 as in librdkafka, " +
 			"fnv1a as in Sarama.",
+	},
+	{
+		name: Results, kind: KindBool, value: "false", since: 9,
+		doc: "Whether the topic QUEUE.results belongs to its queue, which stores results in it and sets its retention to result_ttl_ms.",
 	},
 	{
 		name: ValueSchema, kind: KindSubject, since: validationVersion,

@@ -226,8 +226,8 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable`)
-	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex, eraseLag, keyTTL, keyTTLWriters) // Chronik's own
-	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy)                  // Confluent's
+	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex, eraseLag, keyTTL, keyTTLWriters, Results) // Chronik's own
+	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy)                           // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms
 		errors.deadletterqueue.group.enable max.decompressed.message.bytes remote.copy.lag.bytes remote.copy.lag.ms`)

@@ -3,6 +3,7 @@ package proof
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/queue"
@@ -65,6 +66,9 @@ func (j *httpQueues) judgedChange(ctx context.Context, name string, change func(
 		if next.DeadLetterTopic != "" && (current == nil || current.DeadLetterTopic != next.DeadLetterTopic) {
 			j.book.touch(ctx, "Queues.Configure/dead", next.DeadLetterTopic)
 		}
+		if next.ResultTTL > 0 && (current == nil || current.ResultTTL != next.ResultTTL) {
+			j.book.touch(ctx, "Queues.Configure/dead", queue.ResultTopic(name)) // It needs the same permission.
+		}
 		return next, nil
 	}
 }
@@ -118,6 +122,27 @@ type queueJobs interface {
 func (j *httpQueues) jobs(ctx context.Context, q *queue.Queue) queueJobs {
 	j.touchQueue(ctx, "Queues.Redrive", q.Name, q.Settings.Topics)
 	return j.Queues.(queueJobs)
+}
+
+// controls checks a call to the methods that only *queue.Service has.
+func (j *httpQueues) controls(ctx context.Context, q *queue.Queue) *queue.Service {
+	return j.jobs(ctx, q).(*queue.Service)
+}
+
+func (j *httpQueues) AwaitJob(ctx context.Context, q *queue.Queue, id queue.JobID, wait time.Duration) (queue.Job, error) {
+	return j.controls(ctx, q).AwaitJob(ctx, q, id, wait)
+}
+
+func (j *httpQueues) Jobs(ctx context.Context, q *queue.Queue, state string, after *queue.DeadPosition, expected int) iter.Seq2[queue.DeadJob, error] {
+	return j.controls(ctx, q).Jobs(ctx, q, state, after, expected)
+}
+
+func (j *httpQueues) ChangeJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, change queue.JobChange, state *string) (int64, error) {
+	return j.controls(ctx, q).ChangeJobs(ctx, q, jobs, change, state)
+}
+
+func (j *httpQueues) Activity(ctx context.Context, q *queue.Queue) (queue.Activity, error) {
+	return j.controls(ctx, q).Activity(ctx, q)
 }
 
 func (j *httpQueues) Job(ctx context.Context, q *queue.Queue, id queue.JobID) (queue.Job, error) {

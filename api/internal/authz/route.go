@@ -32,6 +32,8 @@ type Access struct {
 	Strict bool
 	// handlerCharges means that the handler admits the request to its quotas.
 	handlerCharges bool
+	// signed means that a signed URL may use the route although its path names no topic to read or write.
+	signed bool
 	// Note documents what the handler checks in addition, such as resources named in the body.
 	Note string
 }
@@ -54,6 +56,12 @@ func (a Access) And(note string) Access {
 // Strictly sets Strict.
 func (a Access) Strictly() Access {
 	a.Strict = true
+	return a
+}
+
+// AlsoSigned sets signed.
+func (a Access) AlsoSigned() Access {
+	a.signed = true
 	return a
 }
 

@@ -83,7 +83,7 @@ func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.R
 			return forbidden(err.Error(), auth.ReasonSignedURL, 0, auth.Resource{})
 		}
 		// Decoded paths are ambiguous, so another route could match the path of a key with slashes.
-		if a.On != auth.Topic || a.Op != auth.Read && a.Op != auth.Write {
+		if !a.signed && (a.On != auth.Topic || a.Op != auth.Read && a.Op != auth.Write) {
 			return forbidden("the signed URL was changed: keep its path", auth.ReasonSignedURL, 0, auth.Resource{})
 		}
 		if z.security == nil {

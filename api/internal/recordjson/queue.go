@@ -2,6 +2,7 @@ package recordjson
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,14 +37,16 @@ type Receive struct {
 }
 
 var (
-	ackFields     = []string{"accept", "release", "reject", "renew", "postpone"}
+	ackFields     = []string{"accept", "release", "reject", "renew", "postpone", "accept_results"}
 	receiveFields = []string{
 		"topics", "limit", "max_bytes", "wait_ms", "lock_ms", "value", "isolate", "accept", "release", "reject", "renew", "postpone",
+		"accept_results",
 	}
-	// outcomeFields are the fields of an element of each list but accept.
+	// outcomeFields are the fields of an element of each list.
 	outcomeFields = [...][]string{
+		queue.Accept:  {"receipt", "result", "result_error"},
 		queue.Release: {"receipt", "delay_ms", "reason", "traceback"}, queue.Reject: {"receipt", "reason", "traceback"},
-		queue.Renew: {"receipt", "lock_ms", "start"}, queue.Return: {"receipt", "delay_ms"},
+		queue.Renew: {"receipt", "lock_ms", "start", "progress"}, queue.Return: {"receipt", "delay_ms"},
 	}
 )
 
@@ -143,7 +146,7 @@ func (p *queueParser) topics(limit int) (names []string, err error) {
 
 // ackList reads the value of one of ackFields.
 func (p *queueParser) ackList(name string) error {
-	action := [...]queue.Action{queue.Accept, queue.Release, queue.Reject, queue.Renew, queue.Return}[slices.Index(ackFields, name)]
+	action := [...]queue.Action{queue.Accept, queue.Release, queue.Reject, queue.Renew, queue.Return, queue.Accept}[slices.Index(ackFields, name)]
 	return p.array(func(i int) error {
 		if len(p.acks) == MaxReceipts {
 			return problem.Errorf(problem.CodeInvalidField,
@@ -159,7 +162,7 @@ func (p *queueParser) ackList(name string) error {
 
 func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 	switch {
-	case a.Action == queue.Accept:
+	case a.Action == queue.Accept && p.peek() != '{':
 		a.Receipt, err = p.receipt()
 		return err
 	case p.peek() == '"':
@@ -175,7 +178,7 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 			a.Delay, err = p.millis(0, queue.MaxDelay)
 		case "lock_ms":
 			a.Lock, err = p.millis(queue.MinLock, queue.MaxLock)
-		case "reason":
+		case "reason", "result_error":
 			var reason []byte
 			reason, err = p.errorText()
 			a.Reason = strings.ToValidUTF8(string(reason[:min(len(reason), maxReasonBytes)]), "")
@@ -185,6 +188,8 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 			a.Traceback = string(traceback)
 		case "start":
 			a.Start, err = p.boolean()
+		case "result", "progress":
+			a.Value, err = p.jsonValue()
 		}
 		return err
 	})
@@ -195,8 +200,21 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 		return problem.InvalidField("receipt", "is required")
 	case a.Action == queue.Return && a.Delay == queue.UseBackoff:
 		return problem.InvalidField("delay_ms", "is required")
+	case a.Action == queue.Renew && len(a.Value) > queue.MaxProgressBytes:
+		return problem.InvalidField("progress", "has %d bytes: expected at most %d", len(a.Value), queue.MaxProgressBytes)
+	case len(a.Value) > queue.MaxResultBytes: // The job is accepted anyway, or its work would be repeated.
+		a.Value, a.Reason = "", fmt.Sprintf("the result has %d bytes, and the limit is %d; store it elsewhere, and return its address",
+			len(a.Value), queue.MaxResultBytes)
 	}
 	return nil
+}
+
+// jsonValue reads any value as compact JSON.
+func (p *queueParser) jsonValue() (string, error) {
+	used := len(p.arena)
+	value, err := p.document()
+	p.arena = p.arena[:used]
+	return string(value), err
 }
 
 // errorText reads a string that may have lone surrogates, such as half of a truncated emoji. They must not cost the outcome.
@@ -258,6 +276,9 @@ func AppendDelivery(dst []byte, r *queue.Received) []byte {
 	dst = strconv.AppendInt(append(dst[:len(dst)-1], `,"delivery":`...), int64(r.Count), 10)
 	if r.Timeout > 0 {
 		dst = strconv.AppendInt(append(dst, `,"timeout_ms":`...), r.Timeout.Milliseconds(), 10)
+	}
+	if r.KeepsResult {
+		dst = strconv.AppendInt(append(dst, `,"max_result_bytes":`...), queue.MaxResultBytes, 10)
 	}
 	if r.Alone {
 		dst = append(dst, `,"alone":true`...)

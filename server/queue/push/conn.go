@@ -2,6 +2,7 @@ package push
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"io"
@@ -10,6 +11,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/server/queue"
 )
 
 const (
@@ -140,6 +143,9 @@ type responseBody struct {
 	n          int
 	incomplete bool // its end was not reached
 	layers     layers
+	// If wanted is set, whole has the body up to one byte beyond the limit of a result.
+	wanted bool
+	whole  []byte
 }
 
 func (b *responseBody) read(r io.Reader) {
@@ -150,4 +156,10 @@ func (b *responseBody) read(r io.Reader) {
 		b.n += n
 	}
 	b.incomplete = err != io.EOF
+	if b.wanted && b.incomplete && err == nil {
+		b.whole, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(b.buf[:]), r), queue.MaxResultBytes+1))
+		b.incomplete = err != nil || len(b.whole) > queue.MaxResultBytes
+	} else if b.wanted {
+		b.whole = b.buf[:b.n]
+	}
 }

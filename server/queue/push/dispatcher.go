@@ -3,6 +3,7 @@ package push
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"runtime"
 	"sync"
@@ -52,6 +53,7 @@ func (r *request) ticket() ticket { return ticketOf(r.partition, &r.Delivery) }
 type dispatcher struct {
 	s                *Service
 	leader           *queue.Leader
+	worker           string // the name that its jobs show
 	accepted, failed prometheus.Counter
 	omitted          prometheus.Counter
 
@@ -87,7 +89,7 @@ func newDispatcher(s *Service, q *queue.Queue) *dispatcher {
 		started: make(chan *request, queue.DefaultPushConcurrency), finished: make(chan *request, queue.DefaultPushConcurrency),
 		wake: make(chan struct{}, 1), acks: map[*partition][]queue.Ack{},
 	}
-	d.partitions.wake = d.signal
+	d.partitions.wake, d.worker = d.signal, fmt.Sprint("webhooks of node ", s.o.Node)
 	d.status.Store(&queue.PushStatus{})
 	d.stale.Store(true)
 	return d
@@ -179,7 +181,7 @@ func (d *dispatcher) refresh(ctx context.Context) bool {
 	if d.owner != nil && !q.Settings.Paused && !d.gone {
 		led = d.leader.Partitions(q)
 	}
-	d.partitions.set(led, func(p queue.Partition) (string, domain.Takeovers, bool) {
+	d.partitions.set(led, &q.Settings, func(p queue.Partition) (string, domain.Takeovers, bool) {
 		t, err := d.s.topics.TopicByID(p.TopicID)
 		return t.Name, d.leader.Takeovers(t), err == nil
 	})
@@ -230,55 +232,79 @@ func (d *dispatcher) pause(ctx context.Context) {
 	d.s.o.Logger.Warn("a queue was paused because its endpoint responded with 410 Gone", "queue", d.queue.Name)
 }
 
-// room returns how many requests may start now.
+// room returns how many requests may start now, unless the breaker is open.
 func (d *dispatcher) room() load {
 	if d.owner == nil || d.gone || d.awaitsMemory() {
 		return load{}
 	}
 	room := d.s.budget.room(d.load)
 	room.requests = min(room.requests, d.queue.Settings.Push.Concurrency-d.load.requests)
-	if d.breaker.Open() {
-		if !d.breaker.ProbeDue(d.s.o.Now()) {
-			return load{}
-		}
-		room.requests = min(room.requests, 1)
-	}
-	return withinQuota(d.s.o.Security, d.owner, room)
+	return withinQuota(d.s.o.Security, d.owner, d.queue, room)
 }
 
 // dispatch starts requests until it has no room or no partition has records.
 func (d *dispatcher) dispatch(running, requests context.Context) {
 	for room := d.room(); room.requests > 0 && room.bytes > 0 && running.Err() == nil; room = d.room() {
+		if d.breaker.Open() {
+			room.requests = 1
+			if !d.breaker.ProbeDue(d.s.o.Now()) {
+				d.search(running, requests, room.bytes)
+				return
+			}
+		}
 		p, waiting := d.partitions.next()
 		if p == nil {
 			return
 		}
-		probe := d.breaker.Searching()
-		deliveries := d.acquire(running, p, queue.AcquireRequest{
-			MaxRecords: max(room.requests/waiting, 1), MaxBytes: room.bytes,
-			Lock: d.queue.Settings.Push.Timeout + lockMargin, Probe: probe, ReturnOnExpiry: true,
-		})
-		if len(deliveries) == 0 {
-			continue
-		}
-		d.partitions.markReady(p)
-		// The leader finds a queue by name, so these records may already belong to a newer version.
-		// They may also have been written after the owner lost a permission.
-		if q, _ := d.s.o.Queues.Lookup(d.queue.Name); q != d.queue || !d.stillAuthorized() {
-			for i := range deliveries {
-				d.queueAck(ticketOf(p, &deliveries[i]), queue.Outcome{Action: queue.Return})
-			}
-			d.signal()
+		r := queue.AcquireRequest{MaxRecords: max(room.requests/waiting, 1), MaxBytes: room.bytes, Probe: d.breaker.Searching()}
+		if _, outdated := d.startFrom(running, requests, p, r); outdated {
 			return
 		}
-		if d.queue.Settings.Push.Decoded {
-			d.startDecoded(requests, p, deliveries, room.bytes, probe)
+	}
+}
+
+// search sends a record that has had no attempt, if the open breaker allows that.
+func (d *dispatcher) search(running, requests context.Context, maxBytes int) {
+	if !d.breaker.SearchDue(d.s.o.Now()) {
+		return
+	}
+	r := queue.AcquireRequest{MaxRecords: 1, MaxBytes: maxBytes, Probe: true, Untried: true}
+	for _, p := range d.partitions.allReady() {
+		if !p.retryAt.IsZero() {
 			continue
 		}
-		for _, delivery := range deliveries {
-			d.start(requests, message{queue: d.queue, credentials: d.credentials, partition: p, Delivery: delivery}, probe)
+		if found, _ := d.startFrom(running, requests, p, r); found {
+			return
 		}
 	}
+	d.breaker.FoundNothing(d.s.o.Now())
+}
+
+// startFrom starts requests for the records of one partition. If the dispatcher is outdated, it returns them instead.
+func (d *dispatcher) startFrom(running, requests context.Context, p *partition, r queue.AcquireRequest) (found, outdated bool) {
+	r.Lock, r.ReturnOnExpiry, r.Worker = d.queue.Settings.Push.Timeout+lockMargin, true, d.worker
+	deliveries := d.acquire(running, p, r)
+	if len(deliveries) == 0 {
+		return false, false
+	}
+	d.partitions.markReady(p)
+	// The leader finds a queue by name, so these records may already belong to a newer version.
+	// They may also have been written after the owner lost a permission.
+	if q, _ := d.s.o.Queues.Lookup(d.queue.Name); q != d.queue || !d.stillAuthorized() {
+		for i := range deliveries {
+			d.queueAck(ticketOf(p, &deliveries[i]), queue.Outcome{Action: queue.Return})
+		}
+		d.signal()
+		return true, true
+	}
+	if d.queue.Settings.Push.Decoded {
+		d.startDecoded(requests, p, deliveries, r.MaxBytes, r.Probe)
+		return true, false
+	}
+	for _, delivery := range deliveries {
+		d.start(requests, message{queue: d.queue, credentials: d.credentials, partition: p, Delivery: delivery}, r.Probe)
+	}
+	return true, false
 }
 
 func (d *dispatcher) acquire(ctx context.Context, p *partition, r queue.AcquireRequest) (deliveries []queue.Delivery) {
@@ -335,7 +361,10 @@ func (d *dispatcher) finish(r *request) {
 	current := r.queue == d.queue // otherwise the result says nothing about the present endpoint
 	if r.failure.Kind == 0 {
 		d.accepted.Inc()
-		d.queueAck(r.ticket(), queue.Outcome{Action: queue.Accept})
+		d.queueAck(r.ticket(), r.accept)
+		if d.owner != nil && r.accept.Value != "" {
+			d.s.o.Security.Throttle(d.owner, "", auth.ProducerByteRate, len(r.accept.Value))
+		}
 		if current {
 			d.breaker.Succeeded(&r.attempt)
 		}
@@ -400,7 +429,7 @@ func (d *dispatcher) drain(ctx context.Context) {
 	for d.load.requests > 0 {
 		r := <-d.finished
 		d.s.budget.add(&d.load, -1, -size(&r.Record))
-		outcome := queue.Outcome{Action: queue.Accept}
+		outcome := r.accept
 		if r.failure.Kind != 0 {
 			outcome = queue.Outcome{Action: queue.Return, Delay: r.failure.RetryAfter}
 		}

@@ -48,7 +48,7 @@ func responseFailure(resp *http.Response, now time.Time) breaker.Failure {
 		f.Kind = breaker.Unavailable
 	case status == http.StatusBadRequest, status == http.StatusConflict, status == http.StatusRequestEntityTooLarge,
 		status == http.StatusUnprocessableEntity:
-		f.Search = fastSearch
+		f.Search, f.Invalid = fastSearch, true
 	}
 	return f
 }

@@ -43,7 +43,10 @@ func authorize(s *security.Service, q *queue.Queue) (*auth.Identity, auth.Denial
 }
 
 // withinQuota reduces room to what the owner's quotas allow now.
-func withinQuota(s *security.Service, who *auth.Identity, room load) load {
+func withinQuota(s *security.Service, who *auth.Identity, q *queue.Queue, room load) load {
+	if q.Settings.ResultTTL > 0 && s.Throttle(who, "", auth.ProducerByteRate, 0) > 0 {
+		return load{}
+	}
 	limit := func(kind string, n int) int {
 		switch rate := s.Allowance(who, "", kind); {
 		case rate == 0:

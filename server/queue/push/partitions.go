@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -22,14 +23,17 @@ type partition struct {
 	unsynced *queue.PendingAcks // the latest acknowledgements
 	retryAt  time.Time          // real time; set while it is in partitions.failed
 
+	rank int // see queue.Settings.Rank
+
 	queued bool // in partitions.ready; guarded by partitions.mu
 }
 
 // partitions are the partitions of a queue that this node leads. Those that may have records take
-// turns. Only markReady may be called outside the dispatcher's goroutine.
+// turns within their rank. Only markReady may be called outside the dispatcher's goroutine.
 type partitions struct {
 	all    map[queue.Partition]*partition
 	failed []*partition
+	ranked bool
 	wake   func()
 
 	mu    sync.Mutex
@@ -37,7 +41,7 @@ type partitions struct {
 }
 
 // set replaces the partitions.
-func (ps *partitions) set(led []queue.Partition, topicOf func(queue.Partition) (string, domain.Takeovers, bool)) {
+func (ps *partitions) set(led []queue.Partition, settings *queue.Settings, topicOf func(queue.Partition) (string, domain.Takeovers, bool)) {
 	next := make(map[queue.Partition]*partition, len(led))
 	for _, id := range led {
 		topic, takeovers, ok := topicOf(id)
@@ -54,7 +58,10 @@ func (ps *partitions) set(led []queue.Partition, topicOf func(queue.Partition) (
 			p.stopWatching()
 		}
 	}
-	ps.all = next
+	for _, p := range next {
+		p.rank = settings.Rank(p.topic)
+	}
+	ps.all, ps.ranked = next, settings.ByPriority
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.ready = slices.DeleteFunc(ps.ready, func(p *partition) bool { return p.removed })
@@ -90,17 +97,27 @@ func (ps *partitions) markReady(p *partition) bool {
 	return true
 }
 
-// next removes the partition whose turn it is, or returns nil. waiting counts it and those behind it.
+// next removes the partition whose turn it is, or returns nil. waiting counts it and those behind it in its rank.
 func (ps *partitions) next() (p *partition, waiting int) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	if ps.ranked {
+		slices.SortStableFunc(ps.ready, func(a, b *partition) int { return a.rank - b.rank })
+	}
 	for len(ps.ready) > 0 {
 		p, ps.ready = ps.ready[0], ps.ready[1:]
 		if p.queued = false; !p.removed && p.retryAt.IsZero() {
-			return p, len(ps.ready) + 1
+			return p, sort.Search(len(ps.ready), func(i int) bool { return ps.ready[i].rank > p.rank }) + 1
 		}
 	}
 	return nil, 0
+}
+
+// allReady returns the partitions that may have records, without using their turns.
+func (ps *partitions) allReady() []*partition {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.SortedStableFunc(slices.Values(ps.ready), func(a, b *partition) int { return a.rank - b.rank })
 }
 
 // anyReady reports whether a partition may have records.

@@ -31,6 +31,7 @@ type message struct {
 	partition   *partition
 	queue.Delivery
 	decoded schema.Decoded // zero unless the queue decodes; its JSON has replaced Value
+	accept  queue.Outcome  // set by send, with the result if the queue keeps results
 }
 
 // id returns the webhook-id, which is the same for every attempt on every node. The timestamp
@@ -77,7 +78,12 @@ func (s *Service) send(ctx context.Context, id string, m *message, omitted prome
 	if n := s.describe(req, m); n > 0 {
 		omitted.Add(float64(n))
 	}
-	failure = s.post(req, m.queue.Settings.Push.Timeout, m.credentials, &a)
+	m.accept.Action = queue.Accept
+	var result *queue.Outcome
+	if m.queue.Settings.ResultTTL > 0 {
+		result = &m.accept
+	}
+	failure = s.post(req, m.queue.Settings.Push.Timeout, m.credentials, &a, result)
 	span.End(int(a.Status), failure.Reason)
 	return int(a.Status), failure
 }
@@ -88,16 +94,21 @@ func (s *Service) newAttempt(q *queue.Queue, id string) Attempt {
 	}
 }
 
-// post makes a request, and completes its attempt with the result.
-func (s *Service) post(req *http.Request, timeout time.Duration, secrets credentials, a *Attempt) breaker.Failure {
+// post makes a request, and completes its attempt. After a success, it adds the response to result, unless that is nil.
+func (s *Service) post(req *http.Request, timeout time.Duration, secrets credentials, a *Attempt, result *queue.Outcome) breaker.Failure {
 	body := s.bodies.Get().(*responseBody)
 	defer s.bodies.Put(body)
+	body.wanted, body.whole = result != nil, nil
 	began := time.Now()
 	resp, failure := s.transport.roundTrip(req, timeout, body)
 	a.DurationMs = time.Since(began).Milliseconds()
 	if resp != nil {
 		a.Status, failure = int32(resp.StatusCode), responseFailure(resp, s.o.Now())
-		a.Response, a.Truncated = secrets.excerpt(body.buf[:body.n], body.incomplete, &body.layers)
+		a.Response, a.Truncated = secrets.excerpt(body.buf[:body.n], body.incomplete || len(body.whole) > body.n, &body.layers)
+		if result != nil && !a.Failed() {
+			result.Value, result.Reason = resultOf(resp.Header, body, secrets)
+		}
+		body.whole = nil
 	}
 	if a.Failed() {
 		a.Error = cmp.Or(failure.Reason, canceledReason)

@@ -79,7 +79,7 @@ func (s *Service) Test(ctx context.Context, q *queue.Queue) (Attempt, error) {
 	if req, err := s.newRequest(ctx, q, &a, body, headers); err != nil {
 		a.Error = invalidReason
 	} else {
-		s.post(req, q.Settings.Push.Timeout, credentialsOf(q.Settings.Push), &a)
+		s.post(req, q.Settings.Push.Timeout, credentialsOf(q.Settings.Push), &a, nil)
 	}
 	s.history.RecordNow(ctx, &a)
 	return a, nil

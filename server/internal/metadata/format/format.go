@@ -162,6 +162,9 @@ const (
 	// Erasures are erasure markers, batches with record.MarkStream, version 6 checkpoints, and the forwarded requests
 	// about streams. An older node would return erased records, and append to closed streams.
 	Erasures Feature = 9
+	// JobControls are a queue's results, priority and latest_per_key, which an older leader would ignore, and the messages for
+	// them and for waiting, listing, progress and the names of workers.
+	JobControls Feature = 9
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -125,6 +125,10 @@ var table = []Space{
 		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
 		Additions: []Need{
 			{format.GroupConfigs, "share groups with errors.deadletterqueue configs", hasDeadLetterConfigs},
+			{
+				format.JobControls, "queues with result_ttl_ms, priority or latest_per_key",
+				hasField("settings.result_ttl", "settings.by_priority", "settings.topic_order", "settings.latest_per_key"),
+			},
 			{format.CopiedStates, "queues that were created with state_from", hasField("subscriptions.*.copied")},
 			{format.JobLimits, "queues with timeout_ms or max_age_ms", hasField("settings.timeout", "settings.max_age")},
 			{format.WebhookContentType, "queues with push.content_type", hasField("settings.push.content_type")},

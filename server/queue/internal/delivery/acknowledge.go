@@ -43,37 +43,59 @@ type Ack struct {
 	Delay             time.Duration // of Release and Return
 	Lock              time.Duration // of Renew
 	Start             bool          // of Renew: the worker starts a record that runs alone
+	Progress          string        // of Renew; empty: unchanged
 	Reason, Traceback string
 }
 
 // Acknowledge applies the acknowledgement of a worker that presents a lease, and reports whether
 // it was valid. Its offsets must have been examined, and not be parked. It can be confirmed once all changes are stored.
 func (s *State) Acknowledge(a Ack) bool {
-	if a.First < 0 || a.First > a.Last || a.Last >= s.next || s.parked.first(a.First, a.Last+1) <= a.Last {
-		return false
+	list, valid := s.acknowledged(&a)
+	for i := range list {
+		if list[i].unfinished() {
+			s.apply(&list[i], &a)
+		}
 	}
-	list := s.between(a.First, a.Last+1)
+	return valid
+}
+
+// Reserve returns the record of an accept if Acknowledge would now finish it. A lock of that record then lasts
+// for at least d more, so that it does not expire while the caller stores the result.
+func (s *State) Reserve(a Ack, d time.Duration) (Item, bool) {
+	list, _ := s.acknowledged(&a)
+	if len(list) == 0 || !list[0].unfinished() {
+		return Item{}, false
+	}
+	if list[0].phase == locked {
+		l := s.locks.at(a.First)
+		l.deadline = max(l.deadline, after(s.now, d))
+		l.limit = max(l.limit, l.deadline)
+	}
+	return s.item(&list[0], int(list[0].deliveries())), true
+}
+
+// acknowledged returns the entries that an acknowledgement applies to, if it is valid.
+func (s *State) acknowledged(a *Ack) (list []entry, valid bool) {
+	if a.First < 0 || a.First > a.Last || a.Last >= s.next || s.parked.first(a.First, a.Last+1) <= a.Last {
+		return nil, false
+	}
+	list = s.between(a.First, a.Last+1)
 	held := int64(0)
 	for i := range list {
 		switch e := &list[i]; {
 		case e.phase == locked && s.locks.get(e.offset).lease == a.Lease:
 			held++
 		case e.phase == locked || e.phase == dying:
-			return false
+			return nil, false
 		case e.unfinished() && e.redrives > 0 && s.outcomes.resendLease != 0 && !issuedAfter(a.Lease, s.outcomes.resendLease):
-			return false
+			return nil, false
 		}
 	}
 	// Only an accept is valid without the lock: the work has been done.
 	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last) || s.anyCanceled(a.First, a.Last)) {
-		return false
+		return nil, false
 	}
-	for i := range list {
-		if list[i].unfinished() {
-			s.apply(&list[i], &a)
-		}
-	}
-	return true
+	return list, true
 }
 
 // anyCanceled reports whether one of the examined offsets from first to last is known to be canceled.
@@ -162,12 +184,16 @@ func (s *State) apply(e *entry, a *Ack) {
 		l.restored = false
 		s.setLock(e.offset, l, a.Lock)
 		s.storeRenewal(e.offset, starts)
+		if a.Progress != "" {
+			s.progress[e.offset] = a.Progress
+		}
 	case Release:
 		s.events.Released++
 		s.fail(e, s.now, a.Delay, ResultReleased, cause{cmp.Or(a.Reason, reasonReleased), a.Traceback})
 	case Return:
 		s.events.Released++
-		if a.Reason != "" {
+		if a.Reason != "" { // a webhook's attempt has failed during an outage
+			s.events.Failed++
 			s.noteError(e, s.now, cause{reason: a.Reason})
 		}
 		if a.Delay == 0 {
@@ -181,6 +207,7 @@ func (s *State) apply(e *entry, a *Ack) {
 		s.retry(e, s.now, a.Delay)
 	case Reject:
 		s.events.Rejected++
+		s.events.Failed++
 		c := cause{cmp.Or(a.Reason, reasonRejected), a.Traceback}
 		s.report(e, ResultRejected, c.reason)
 		e.countFailure()
@@ -234,6 +261,7 @@ func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
 
 // fail ends a delivery that failed at a time.
 func (s *State) fail(e *entry, at int64, delay time.Duration, outcome string, c cause) {
+	s.events.Failed++
 	s.report(e, outcome, c.reason)
 	s.noteError(e, at, c)
 	if !s.locks.get(e.offset).probe {

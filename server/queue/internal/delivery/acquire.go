@@ -5,22 +5,29 @@ import (
 	"time"
 )
 
+// MaxWorkerName limits Request.Worker.
+const MaxWorkerName = 128
+
 // Request is one request for records. Candidate and Lock keep its progress in it.
 type Request struct {
 	Member     string
+	Worker     string // at most MaxWorkerName bytes; may be empty
 	MaxRecords int
 	// Through lets records up to this offset exceed MaxRecords.
 	Through int64
 	Lock    time.Duration // 0: Config.Lock
 	// Probe makes attempts that do not count as deliveries, and varies the record.
 	Probe bool
+	// Untried limits a probe to a record that has had no attempt.
+	Untried bool
 	// ReturnOnExpiry makes locks whose expiry does not count as a delivery. Config.Timeout does not apply to them.
 	ReturnOnExpiry bool
 	// Isolate says that the worker can run a record alone.
 	Isolate bool
 
-	taken int
-	limit int // the lowest that a taken record allows; 0: none
+	taken  int
+	limit  int // the lowest that a taken record allows; 0: none
+	holder *Holder
 }
 
 // Full reports whether the request takes no more records at or after an offset.
@@ -73,7 +80,7 @@ func (s *State) Candidate(r *Request) (Item, bool) {
 	if e != nil && r.Probe {
 		e = s.probeTarget()
 	}
-	if e == nil || !s.HasRoom() || r.Full(e.offset) {
+	if e == nil || !s.HasRoom() || r.Full(e.offset) || r.Untried && (e.tried || e.failures > 0) {
 		return Item{}, false
 	}
 	if limit := s.deliveredWith(e, r); limit > 0 && r.taken >= limit {
@@ -97,7 +104,13 @@ func (s *State) Lock(r *Request, offset int64) uint64 {
 	s.setPhase(e, locked)
 	e.tried = true
 	s.lease = s.lease&^0xffffffff | uint64(uint32(s.lease)+1)
-	l := lock{lease: s.lease, limit: Never, member: r.Member, probe: r.Probe, returnOnExpiry: r.ReturnOnExpiry, reserved: s.runsAlone(e, r)}
+	if r.holder == nil && r.Worker != "" {
+		r.holder = &Holder{r.Worker, s.now}
+	}
+	l := lock{
+		lease: s.lease, limit: Never, member: r.Member, holder: r.holder, probe: r.Probe, returnOnExpiry: r.ReturnOnExpiry,
+		reserved: s.runsAlone(e, r),
+	}
 	if !l.returnOnExpiry && !l.reserved {
 		l.limit = s.timeLimit()
 	}

@@ -11,7 +11,8 @@
 //	Acknowledge              a worker reports the outcome
 //	Advance, Trim            time passes, and the log start moves
 //	TakeLetters, LetterDone  dead letters are written
-//	Job, DeadJobs            an operator looks at records
+//	Job, DeadJobs, NextOf    an operator looks at records
+//	Await, TakeTouched       a client waits for a record
 //	Cancel, MakeDue, Resend  or changes one of them
 //	Redrive, Purge           or many
 //	Erase                    a record's key is erased

@@ -47,6 +47,9 @@ type Job struct {
 	Until                int64  `json:",omitempty"` // the end of its delay or lock
 	LastError            string `json:",omitempty"`
 	LastErrorAt          int64  `json:",omitempty"`
+	// Holder and Progress are those of a locked record.
+	Holder   Holder `json:",omitzero"`
+	Progress string `json:",omitempty"`
 	// Letter and HasKey allow reading a dead or redriven record from its dead letter.
 	Letter Location
 	HasKey bool `json:",omitempty"`
@@ -71,6 +74,10 @@ func (s *State) Job(r Record) Job {
 	j := Job{
 		Offset: r.Offset, Redrives: int(n.redrives), Letter: NoLetter(), LastError: n.reason, LastErrorAt: n.errorAt * int64(time.Millisecond),
 	}
+	superseded := n.reason == DetailSuperseded
+	if superseded {
+		j.LastError = ""
+	}
 	d, dead := s.dead.find(r.Offset)
 	switch e, g := s.find(r.Offset), s.parked.find(r.Offset); {
 	case g != nil:
@@ -93,6 +100,8 @@ func (s *State) Job(r Record) Job {
 		}
 		if n.ending == Skipped && n.reason == reasonTooOld {
 			j.Detail = reasonTooOld
+		} else if superseded && n.ending == Skipped {
+			j.Detail = DetailSuperseded
 		}
 	case r.Offset >= s.next:
 		if j.IfMatches = true; r.DeliverAt > s.now && !n.dueNow {
@@ -120,7 +129,8 @@ func (s *State) describeEntry(j *Job, e *entry) {
 	j.IfMatches = e.available() && e.failures == 0 && e.redrives == 0
 	switch {
 	case e.phase == locked:
-		j.State, j.Until = Locked, s.locks.get(e.offset).deadline
+		l := s.locks.at(e.offset)
+		j.State, j.Until, j.Holder, j.Progress = Locked, l.deadline, *cmp.Or(l.holder, &Holder{}), s.progress[e.offset]
 	case e.phase == dying:
 		j.Dying, j.Detail = true, "it has failed, and is dead once its dead letter is written"
 	case e.phase != ready && e.due > s.now:
@@ -216,9 +226,10 @@ func (s *State) Resend(r Record) bool {
 // mark stores the note of a record that has not been examined.
 func (s *State) mark(n note) bool {
 	_, replaces := searchNotes(s.notes.pages[pageOf(n.offset)], n.offset)
-	if marks, _ := s.notes.countMarks(s.store.frontier, maxOffset); !replaces && marks >= int64(s.maxNotes()) {
+	if !replaces && s.notes.count >= s.maxNotes() && s.notes.countFrom(s.store.frontier) >= s.maxNotes() {
 		return false
 	}
+	s.touch(n.offset)
 	n.changedAt = s.nowMillis()
 	s.notes.addMark(n)
 	s.notesChanged(pageOf(n.offset))

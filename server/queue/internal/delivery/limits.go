@@ -42,12 +42,7 @@ func (s *State) outdate(e *entry) {
 	last := s.notes.get(e.offset).cause
 	if e.failures == 0 && last.reason == "" { // a webhook's attempts during an outage have only a reason
 		s.noteError(e, s.now, cause{reason: reasonTooOld})
-		s.noteEnding(e.offset, Skipped, 0, 0)
-		// The key need not wait for the write, because a new leader would skip the record too.
-		if e.key != 0 {
-			s.releaseKey(e.key)
-		}
-		s.retire(e)
+		s.skipNow(e)
 		return
 	}
 	c := cause{reasonTooOld, last.traceback}
@@ -56,4 +51,28 @@ func (s *State) outdate(e *entry) {
 	}
 	s.noteError(e, s.now, c)
 	s.kill(e, c)
+}
+
+// skipNow does not let the key wait for the write, because a new leader would skip the record too.
+func (s *State) skipNow(e *entry) {
+	s.noteEnding(e.offset, Skipped, e.failures, 0)
+	if e.key != 0 {
+		s.releaseKey(e.key)
+	}
+	s.retire(e)
+}
+
+// DetailSuperseded is the Job.Detail of a record that Supersede has skipped.
+const DetailSuperseded = "its key has a later job"
+
+// Supersede skips a record that waits for a delivery and was never redriven, because its key has a later record.
+func (s *State) Supersede(r Record) {
+	s.Recall(r)
+	e := s.find(r.Offset)
+	if e == nil || !e.available() || e.redrives > 0 {
+		return
+	}
+	s.events.Superseded++
+	s.setNote(note{offset: r.Offset, cause: cause{reason: DetailSuperseded}})
+	s.skipNow(e)
 }

@@ -15,11 +15,27 @@ type lock struct {
 	stored         time.Duration // its span in the pages; 0: it is not stored
 	storeAt        int64         // when it is written next
 	member         string
+	holder         *Holder // nil if the request named no worker
 	probe          bool
 	returnOnExpiry bool
 	reserved       bool // the worker has not started the record, which it runs alone
 	watched        bool // see Watch
 	restored       bool // it has not been renewed since it was loaded
+}
+
+// Holder is the worker of a lock. The locks of one request share it.
+type Holder struct {
+	Worker string
+	Since  int64
+}
+
+// Workers adds the number of locks of each named worker to counts.
+func (s *State) Workers(counts map[string]int64) {
+	for _, l := range s.locks.all() {
+		if l.holder != nil {
+			counts[l.holder.Worker]++
+		}
+	}
 }
 
 // blockOffsets is the number of bits in lockBlock.used.

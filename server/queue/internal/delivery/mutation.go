@@ -23,4 +23,8 @@ type Mutation struct {
 	CountsPostponements bool
 	// PassesMatches makes an idle filtered queue also skip the record that has woken it.
 	PassesMatches bool
+	// UnstoredResults applies accepts without writing their results.
+	UnstoredResults bool
+	// KeepsSuperseded delivers a record although its key has a later one.
+	KeepsSuperseded bool
 }

@@ -104,6 +104,17 @@ func (t *noteTable) countMarks(first, end int64) (all, canceled int64) {
 	return all, canceled
 }
 
+// countFrom returns the number of notes from an offset on. Unlike countMarks, it does not visit each.
+func (t *noteTable) countFrom(first int64) (n int) {
+	for number, list := range t.pages {
+		if number >= pageOf(first) {
+			i, _ := searchNotes(list, first)
+			n += len(list) - i
+		}
+	}
+	return n
+}
+
 func (s *State) maxNotes() int { return cmp.Or(s.cfg.MaxNotes, defaultMaxNotes) }
 
 func (s *State) nowMillis() int64 { return s.now / int64(time.Millisecond) }

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -28,6 +29,7 @@ const (
 	lockReserved
 	lockLimit
 	lockFirstDue
+	lockHolder     // it differs from that of the previous lock
 	knownLockFlags = 1<<iota - 1
 )
 
@@ -45,7 +47,7 @@ func splitLocks(additions []Page) (locks, others []Page) {
 
 // encodeLocks returns the stored locks of a page of records.
 func (s *State) encodeLocks(number int64) Page {
-	page, first, previous := Page{Number: additionsOf(lockPages + number)}, firstOffset(number), uint64(0)
+	page, first, previous := Page{Number: additionsOf(lockPages + number)}, firstOffset(number), lock{}
 	for _, e := range s.between(first, first+pageOffsets) {
 		if e.phase != locked || s.locks.at(e.offset).stored == 0 {
 			continue
@@ -55,15 +57,15 @@ func (s *State) encodeLocks(number int64) Page {
 		}
 		l := s.locks.at(e.offset)
 		s.noteStored(l)
-		page.Data = s.appendLock(binary.AppendUvarint(page.Data, uint64(e.offset-first)), l, previous)
-		previous = l.lease
+		page.Data = s.appendLock(binary.AppendUvarint(page.Data, uint64(e.offset-first)), l, &previous)
+		previous = *l
 	}
 	return page
 }
 
-func (s *State) appendLock(b []byte, l *lock, previousLease uint64) []byte {
+func (s *State) appendLock(b []byte, l, previous *lock) []byte {
 	at := len(b)
-	b = binary.AppendVarint(append(b, 0), int64(l.lease-previousLease))
+	b = binary.AppendVarint(append(b, 0), int64(l.lease-previous.lease))
 	b = appendMillis(b, l.stored)
 	if l.probe {
 		b[at] |= lockProbe
@@ -82,6 +84,11 @@ func (s *State) appendLock(b []byte, l *lock, previousLease uint64) []byte {
 		b[at] |= lockFirstDue
 		b = binary.AppendUvarint(b, uint64(l.firstDue))
 	}
+	if l.holder != previous.holder {
+		b[at] |= lockHolder
+		h := cmp.Or(l.holder, &Holder{})
+		b = append(binary.AppendUvarint(binary.AppendVarint(b, h.Since), uint64(len(h.Worker))), h.Worker...)
+	}
 	return b
 }
 
@@ -98,13 +105,13 @@ func readMillis(r *binread.Reader) time.Duration {
 	return time.Duration(millis) * time.Millisecond
 }
 
-func (s *State) readLock(r *binread.Reader, previousLease uint64) lock {
+func (s *State) readLock(r *binread.Reader, previous lock) lock {
 	flags := r.Byte()
 	if flags&^knownLockFlags != 0 {
 		r.Fail("unknown flags")
 	}
 	l := lock{
-		lease: previousLease + uint64(r.Varint()), limit: Never, storeAt: after(s.now, storeAge), restored: true,
+		lease: previous.lease + uint64(r.Varint()), holder: previous.holder, limit: Never, storeAt: after(s.now, storeAge), restored: true,
 		probe: flags&lockProbe != 0, returnOnExpiry: flags&lockReturnOnExpiry != 0, reserved: flags&lockReserved != 0,
 	}
 	l.stored = readMillis(r)
@@ -113,6 +120,12 @@ func (s *State) readLock(r *binread.Reader, previousLease uint64) lock {
 	}
 	if flags&lockFirstDue != 0 {
 		l.firstDue = int64(r.UvarintMax(uint64(Never)))
+	}
+	if flags&lockHolder != 0 {
+		l.holder = &Holder{Since: r.Varint(), Worker: string(r.Take(int(r.UvarintMax(MaxWorkerName))))}
+		if l.holder.Worker == "" {
+			l.holder = nil
+		}
 	}
 	return l
 }
@@ -126,7 +139,7 @@ func (s *State) loadLocks(page Page) error {
 	var l lock
 	for last := int64(-1); r.Len() > 0 && !r.Failed(); {
 		offset := firstOffset(number) + int64(r.UvarintMax(pageOffsets-1))
-		l = s.readLock(&r, l.lease)
+		l = s.readLock(&r, l)
 		switch e := s.find(offset); {
 		case r.Failed():
 		case offset <= last:

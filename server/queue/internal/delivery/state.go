@@ -82,7 +82,9 @@ func (e *entry) available() bool  { return e.phase < locked }
 
 // Events count what has happened since the last call of TakeEvents.
 type Events struct {
-	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired, TooOld uint64
+	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired, TooOld, Superseded uint64
+	// Failed are the deliveries that have ended with an error.
+	Failed uint64
 }
 
 // Failure is the reason of a release, a rejection or a failed dead letter.
@@ -117,6 +119,7 @@ type State struct {
 	nextExpiry int64 // no lock expires earlier
 	nextStore  int64 // no lock has to be written earlier
 	lastProbe  int64
+	progress   map[int64]string // of locked records, by offset
 
 	parked  parkedRecords
 	check   keyCheck
@@ -129,6 +132,9 @@ type State struct {
 
 	notes    noteTable
 	outcomes outcomes
+
+	awaited map[int64]struct{} // see Await
+	touched []int64
 
 	events      Events
 	results     []Result
@@ -254,6 +260,7 @@ func (s *State) setPhase(e *entry, to phase) {
 			s.lockChanged(e.offset)
 		}
 		s.locks.remove(e.offset)
+		delete(s.progress, e.offset)
 		if s.locks.empty() {
 			s.nextExpiry, s.nextStore = Never, Never
 		}

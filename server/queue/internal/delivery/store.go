@@ -84,6 +84,7 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 	s := &State{
 		cfg: cfg, now: session.Now, seed: session.Seed, lease: session.firstLease(),
 		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, nextStore: Never, lastProbe: -1,
+		progress: map[int64]string{}, awaited: map[int64]struct{}{},
 		dead: deadRecords{
 			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
 			ranks: map[int64]rankRange{},
@@ -172,6 +173,7 @@ func Rebase(pages map[int64][]byte, end int64, epoch int32) (map[int64][]byte, e
 func (s *State) changed(offset int64) {
 	s.advanceFrontier(offset + 1)
 	s.store.dirty[pageOf(offset)] = struct{}{}
+	s.touch(offset)
 }
 
 func (s *State) advanceFrontier(to int64) {

@@ -37,6 +37,9 @@ type Limiter struct {
 	next     time.Time     // when the next permit is free
 	latest   time.Time     // of the requests
 	line     []waiter
+	// Until preferredUntil, the permits are kept for the rank that was last left wanting.
+	preferred      int
+	preferredUntil time.Time
 }
 
 type waiter struct {
@@ -72,6 +75,18 @@ func (l *Limiter) Take(now time.Time, rate Rate, node int32, want int) (granted 
 	}
 	l.line[place].told = now.Add(wait)
 	l.line = l.line[:min(len(l.line), maxWaiters)]
+	return granted, wait
+}
+
+// TakeRanked is Take for a queue with priorities. A request gets nothing while one with a lower rank waits for its turn.
+func (l *Limiter) TakeRanked(now time.Time, rate Rate, node int32, rank, want int) (granted int, wait time.Duration) {
+	if rank > l.preferred && now.Before(l.preferredUntil) && !now.Before(l.latest) {
+		return 0, max(l.preferredUntil.Sub(now), MinWait)
+	}
+	granted, wait = l.Take(now, rate, node, want)
+	if wait > 0 {
+		l.preferred, l.preferredUntil = rank, now.Add(wait+maxLateness)
+	}
 	return granted, wait
 }
 

@@ -6,7 +6,10 @@
 // else can be sent, time decides: see MaxWait.
 //
 // If several different records fail in a row, the breaker opens, and one probe is sent at a time until
-// one succeeds.
+// one succeeds. If the failures may be those of bad records, a new record does not wait for that probe.
+//
+// A status that calls a record invalid needs less evidence: once the endpoint has accepted a new record in between, all
+// further failures of the bad record count, until the breaker opens again.
 //
 // The package is pure.
 package breaker
@@ -29,6 +32,8 @@ const (
 	firstRetry = 500 * time.Millisecond
 	firstProbe = 100 * time.Millisecond
 	maxDelay   = 30 * time.Second
+	// idleSearch is how often an open breaker looks for a new record while there is none.
+	idleSearch = time.Second
 	// retryGrace is how late a retry may be before the failing records are taken to have left the queue.
 	retryGrace = time.Minute
 
@@ -58,6 +63,8 @@ type Failure struct {
 	// Search limits the delay of the next probe after a record's first failure, so that probes pass
 	// through a run of bad records. 0: no limit.
 	Search time.Duration
+	// Invalid means that the endpoint has blamed the record. The Kind is Rejected.
+	Invalid bool
 }
 
 // Attempt is one request.
@@ -115,6 +122,10 @@ type Breaker struct {
 	probes    int
 	nextProbe time.Time
 	overdue   bool // the last failure would have counted, but was Uncountable
+	// nextSearch is when a new record may be sent before nextProbe. It is zero unless the last failure had a Search.
+	nextSearch time.Time
+	// consistent means that the last accepted record had not failed before. Otherwise the endpoint has rejected a good record.
+	consistent bool
 }
 
 // New returns a closed breaker.
@@ -125,6 +136,14 @@ func (b *Breaker) Open() bool { return len(b.run) >= threshold }
 
 // ProbeDue reports whether an open breaker allows a probe.
 func (b *Breaker) ProbeDue(now time.Time) bool { return b.inFlight == 0 && !now.Before(b.nextProbe) }
+
+// SearchDue reports whether an open breaker allows a record that has had no attempt. Start or FoundNothing follows.
+func (b *Breaker) SearchDue(now time.Time) bool {
+	return b.Searching() && b.inFlight == 0 && !b.nextSearch.IsZero() && !now.Before(b.nextSearch)
+}
+
+// FoundNothing ends a search without a new record.
+func (b *Breaker) FoundNothing(now time.Time) { b.nextSearch = now.Add(idleSearch) }
 
 // Searching reports whether the next attempt should try another record, which makes it Uncountable.
 // Otherwise it takes the oldest.
@@ -156,7 +175,9 @@ func (b *Breaker) Succeeded(a *Attempt) {
 	b.inFlight--
 	b.lastSuccess = max(b.lastSuccess, a.number)
 	b.overload = max(b.overload-1, 0)
-	if b.history(a.Record).kind == Unavailable {
+	kind := b.history(a.Record).kind
+	b.consistent = kind == 0
+	if kind == Unavailable {
 		b.overload = overloadSuccesses
 	}
 	delete(b.recent, a.Record)
@@ -184,7 +205,8 @@ func (b *Breaker) Failed(now time.Time, a *Attempt, f Failure) Verdict {
 	h.inOutage = b.Open()
 
 	overloaded := f.Kind == Unavailable && b.overload > 0
-	atFault := singledOut && !overloaded && !past.inOutage && !h.inOutage
+	invalid := f.Invalid && h.suspect && b.consistent
+	atFault := (singledOut && !overloaded && !past.inOutage || invalid) && !h.inOutage
 	overdue := f.Kind == Rejected && now.Sub(h.since) >= MaxWait
 	b.overdue = overdue && a.Uncountable
 
@@ -250,6 +272,10 @@ func (b *Breaker) scheduleProbe(now time.Time, a *Attempt, f Failure, firstFailu
 		delay = min(delay, f.Search)
 	}
 	b.nextProbe = later(b.nextProbe, now.Add(max(delay, f.RetryAfter)))
+	b.nextSearch = time.Time{}
+	if f.Search > 0 {
+		b.nextSearch = now.Add(max(f.Search, f.RetryAfter))
+	}
 }
 
 func backoff(first time.Duration, doublings int) time.Duration {

@@ -1,12 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,34 +29,39 @@ import (
 )
 
 const (
-	defaultDeadLetters = 50
-	maxDeadLetters     = 1000
-	// deadScanBytes limits the records that one request reads to search them.
-	deadScanBytes = 1 << 30
+	defaultListedJobs = 50
+	maxListedJobs     = 1000
+	// jobScanBytes limits the records that one request reads to search them.
+	jobScanBytes = 1 << 30
+	// maxListSteps limits the time slices that a page without where spends on records in other states.
+	maxListSteps = 10
+	stateDead    = "dead"
 )
 
-// deadToken is the content of a page_token of dead jobs.
-type deadToken struct {
+// jobToken is the content of a page_token of a list of jobs.
+type jobToken struct {
 	After queue.DeadPosition
 	Began int64  // Unix milliseconds, at the first page
-	Scope uint32 // see deadSearch.scope
+	Scope uint32 // see jobSearch.scope
 }
 
-// deadSearch is one request's pass over the dead jobs of a queue.
-type deadSearch struct {
+// jobSearch is one request's pass over the jobs of a queue.
+type jobSearch struct {
 	queue *queue.Queue
+	state string // empty for all unfinished jobs
 	text  string // of where
 	where *search.Expression
-	token *deadToken // nil on the first page
+	token *jobToken // nil on the first page
+	brief bool      // the page ends after maxListSteps
 
 	stats read.SearchStats
 	next  string // the token of the next page, if there is one
 }
 
 // setWhere returns the error of a wrong expression through invalid, which names a field or a parameter.
-func (d *deadSearch) setWhere(text string, invalid func(name, format string, args ...any) *problem.Error) (err error) {
+func (d *jobSearch) setWhere(text string, invalid func(name, format string, args ...any) *problem.Error) (err error) {
 	if d.text = strings.TrimSpace(text); d.text == "" {
-		return invalid("where", "is empty; omit it to select all dead jobs")
+		return invalid("where", "is empty; omit it to select all %s", d.noun())
 	}
 	d.where, err = search.Compile(text)
 	if _, ok := errors.AsType[*search.SyntaxError](err); ok {
@@ -63,55 +70,80 @@ func (d *deadSearch) setWhere(text string, invalid func(name, format string, arg
 	return err
 }
 
-// scope ties a token to its queue and expression.
-func (d *deadSearch) scope() uint32 {
-	return crc32.ChecksumIEEE(slices.Concat(d.queue.ID[:], []byte(d.text)))
-}
-
-func (d *deadSearch) setToken(text string, invalid func(name, format string, args ...any) *problem.Error) error {
-	if text = strings.TrimSpace(text); text == "" {
-		return nil
-	}
-	d.token = new(deadToken)
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil || json.Unmarshal(b, d.token) != nil || d.token.Scope != d.scope() ||
-		d.token.After.Offset < 0 || d.token.After.Offset > server.MaxOffset {
-		return invalid("page_token", "%s is not the next_page_token of a request with this queue and the same where", problem.Quote(text))
+func (d *jobSearch) setState(text string, invalid func(name, format string, args ...any) *problem.Error) error {
+	d.state = strings.ToLower(strings.TrimSpace(text))
+	if !slices.Contains([]string{"waiting", "delayed", "locked", "retrying", stateDead}, d.state) {
+		return invalid("state", "expected waiting, delayed, locked, retrying or dead, got %s", problem.Quote(text))
 	}
 	return nil
 }
 
-// searchDead passes the matching jobs to take until that reports a full page, or the request has used its time or
+func (d *jobSearch) noun() string { return cmp.Or(d.state, "unfinished") + " jobs" }
+
+// scope ties a token to its queue, state and expression. The tokens of dead jobs are those of earlier releases.
+func (d *jobSearch) scope() uint32 {
+	scope := crc32.ChecksumIEEE(slices.Concat(d.queue.ID[:], []byte(d.text)))
+	if d.state == stateDead {
+		return scope
+	}
+	return crc32.Update(scope, crc32.IEEETable, []byte("\x00"+d.state))
+}
+
+func (d *jobSearch) setToken(text string, invalid func(name, format string, args ...any) *problem.Error) error {
+	if text = strings.TrimSpace(text); text == "" {
+		return nil
+	}
+	d.token = new(jobToken)
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || json.Unmarshal(b, d.token) != nil || d.token.Scope != d.scope() ||
+		d.token.After.Offset < 0 || d.token.After.Offset > server.MaxOffset {
+		return invalid("page_token", "%s is not the next_page_token of a request with this queue and the same where and state", problem.Quote(text))
+	}
+	return nil
+}
+
+// searchJobs passes the matching jobs to take until that reports a full page, or the request has used its time or
 // bytes. An error after the first job only ends the page: the next one starts at that error.
-func (s *Server) searchDead(ctx context.Context, who *auth.Identity, d *deadSearch, expected int, take func(*queue.DeadJob) (full bool)) error {
-	token := deadToken{Began: s.now().UnixMilli(), Scope: d.scope()}
+func (s *Server) searchJobs(ctx context.Context, who *auth.Identity, d *jobSearch, expected int, take func(*queue.DeadJob) (full bool)) error {
+	token := jobToken{Began: s.now().UnixMilli(), Scope: d.scope()}
 	var after *queue.DeadPosition
 	if d.token != nil {
 		token, after = *d.token, &d.token.After
 	}
 	var scan *read.Scan
 	if d.where != nil {
-		scan, expected = s.reads.NewScan(search.Query{Where: d.where, Decoder: s.newDecoder(ctx, who)}), max(expected, maxDeadLetters)
+		scan, expected = s.reads.NewScan(search.Query{Where: d.where, Decoder: s.newDecoder(ctx, who)}), max(expected, maxListedJobs)
 		defer func() { d.stats = scan.Close() }()
 	}
 	deadline := time.NewTimer(s.limits.AppendTimeout / 3) // leaves time to respond or to redrive
 	defer deadline.Stop()
-	progressed, over, size := false, false, 0
-	for job, err := range s.ext.jobs.DeadJobs(ctx, d.queue, after, expected) {
-		matches := true
-		if err == nil && !over && scan != nil {
+	var jobs iter.Seq2[queue.DeadJob, error]
+	if d.state == stateDead {
+		jobs = s.ext.jobs.DeadJobs(ctx, d.queue, after, expected)
+	} else {
+		jobs = s.ext.controls.Jobs(ctx, d.queue, d.state, after, expected)
+	}
+	progressed, over, full, size, steps := false, false, false, 0, 0
+	for job, err := range jobs {
+		matches := job.State != "" // Otherwise it is only the position of the search.
+		endsPartition := !matches && job.Position.Offset == server.MaxOffset
+		if err == nil && !over && !full && matches && scan != nil {
 			matches, err = scan.Match(ctx, job.Topic, job.Partition, job.Offset, withDeadHeaders(&job))
 		}
 		if err != nil && !progressed {
 			return err
 		}
-		if err != nil || over {
+		if err != nil || over || full && !endsPartition { // A full page has a token only if more jobs may follow.
 			b, err := json.Marshal(token)
 			d.next = base64.RawURLEncoding.EncodeToString(b)
 			return err
 		}
-		token.After, progressed, size = job.Position, true, size+deadJobBytes(&job)
-		over = matches && take(&job) || size >= deadScanBytes || scan != nil && scan.Over()
+		token.After, progressed, size = job.Position, true, size+listedJobBytes(&job)
+		if job.State == "" && !endsPartition {
+			steps++
+		}
+		full = full || matches && take(&job)
+		over = size >= jobScanBytes || scan != nil && scan.Over() || d.brief && steps >= maxListSteps
 		select {
 		case <-deadline.C:
 			over = true
@@ -130,25 +162,29 @@ func withDeadHeaders(job *queue.DeadJob) *record.Record {
 	return &rec
 }
 
-func deadJobBytes(job *queue.DeadJob) int {
+func listedJobBytes(job *queue.DeadJob) int {
 	if job.Record == nil {
 		return 0
 	}
 	return quota.RecordBytes(job.Record.Key, job.Record.Value, job.Record.Headers)
 }
 
-// deadLettersQuery is the query of a list of dead jobs.
-type deadLettersQuery struct {
-	deadSearch
+// jobListQuery is the query of a list of jobs.
+type jobListQuery struct {
+	jobSearch
 	form      recordjson.ValueForm
 	limit     int64
 	pageToken string
 }
 
-func (q *deadLettersQuery) Names() []string { return []string{"where", "value", "limit", "page_token"} }
+func (q *jobListQuery) Names() []string {
+	return []string{"state", "where", "value", "limit", "page_token"}
+}
 
-func (q *deadLettersQuery) Set(name, v string) (err error) {
+func (q *jobListQuery) Set(name, v string) (err error) {
 	switch name {
+	case "state":
+		err = q.setState(v, problem.InvalidParameter)
 	case "where":
 		err = q.setWhere(v, problem.InvalidParameter)
 	case "value":
@@ -157,7 +193,7 @@ func (q *deadLettersQuery) Set(name, v string) (err error) {
 			return problem.InvalidParameter(name, "%s", reason)
 		}
 	case "limit":
-		q.limit, err = parseCount(name, v, maxDeadLetters)
+		q.limit, err = parseCount(name, v, maxListedJobs)
 	case "page_token":
 		q.pageToken = v
 	}
@@ -165,8 +201,18 @@ func (q *deadLettersQuery) Set(name, v string) (err error) {
 }
 
 // listDeadLetters implements GET /v1/queues/{queue}/dead-letters.
-func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name string) (err error) {
-	query, who := deadLettersQuery{limit: defaultDeadLetters}, middleware.Identity(w)
+func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name string) error {
+	return s.listJobsIn(w, r, name, stateDead)
+}
+
+// listJobs implements GET /v1/queues/{queue}/jobs.
+func (s *Server) listJobs(w http.ResponseWriter, r *http.Request, name string) error {
+	return s.listJobsIn(w, r, name, "")
+}
+
+// listJobsIn lists the jobs in a state, unless the query names another.
+func (s *Server) listJobsIn(w http.ResponseWriter, r *http.Request, name, state string) (err error) {
+	query, who := jobListQuery{jobSearch: jobSearch{state: state}, limit: defaultListedJobs}, middleware.Identity(w)
 	if err := request.ParseQuery(r.URL.RawQuery, &query); err != nil {
 		return err
 	}
@@ -180,14 +226,15 @@ func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name st
 	if err := account.Admit(auth.ConsumerByteRate); err != nil {
 		return err
 	}
+	query.brief = query.where == nil
 	var jobs []queue.DeadJob
 	size, maxBytes := 0, int(account.PageSize(s.limits.MaxReadBytes))
 	memory := middleware.Memory(w)
 	if err := memory.Wait(r.Context(), receiveBytes); err != nil {
 		return err
 	}
-	err = s.searchDead(r.Context(), who, &query.deadSearch, int(query.limit), func(job *queue.DeadJob) bool {
-		jobs, size = append(jobs, *job), size+deadJobBytes(job)
+	err = s.searchJobs(r.Context(), who, &query.jobSearch, int(query.limit), func(job *queue.DeadJob) bool {
+		jobs, size = append(jobs, *job), size+listedJobBytes(job)
 		memory.Hold(size)
 		return len(jobs) == int(query.limit) || size >= maxBytes || size >= receiveBytes && memory.Full()
 	})
@@ -195,10 +242,10 @@ func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name st
 		return err
 	}
 	account.Charge(auth.ConsumerByteRate, size)
-	return s.writeDeadLetters(w, r, &query, jobs)
+	return s.writeJobList(w, r, &query, jobs)
 }
 
-func (s *Server) writeDeadLetters(w http.ResponseWriter, r *http.Request, query *deadLettersQuery, jobs []queue.DeadJob) error {
+func (s *Server) writeJobList(w http.ResponseWriter, r *http.Request, query *jobListQuery, jobs []queue.DeadJob) error {
 	setReadHeaders(w.Header())
 	pg := page{out: s.newResponse(w, response.JSON)}
 	defer pg.out.Release()
