@@ -8794,7 +8794,7 @@ components:
         accept:
           type: array
           maxItems: 1000
-          items: {type: string}
+          items: {type: string, x-also: {$ref: '#/components/schemas/QueueAccept'}}
           description: The receipts of records that are done. An element can also be an object as in `accept_results`.
         accept_results:
           type: array
@@ -8882,7 +8882,7 @@ components:
         accept:
           type: array
           maxItems: 1000
-          items: {type: string}
+          items: {type: string, x-also: {$ref: '#/components/schemas/QueueAccept'}}
           description: The receipts of records that are done. An element can also be an object as in `accept_results`.
         accept_results:
           type: array

@@ -51,13 +51,19 @@ func (p *ledPartition) addResult(ctx context.Context, lookup *resultLookup, resp
 		return p.unavailable("read a result of", err)
 	case !found && response.Job.State == delivery.Accepted:
 		response.ResultError = errNoResult
-	case found && r.Error == "" && (!utf8.ValidString(r.Value) || !json.Valid([]byte(r.Value))): // Another client has written it.
-		response.ResultError = "the stored result is not valid JSON"
+	case found && r.Error == "" && !fitsResponse(r.Value):
+		response.ResultError = "the stored result is not valid JSON, or is nested too deeply"
 	case found:
 		response.Job.State, response.Result, response.ResultError = delivery.Accepted, r.Value, r.Error
 		return nil
 	}
 	return failure
+}
+
+// fitsResponse checks a value that any client may have written. The response adds a level to its depth.
+func fitsResponse(value string) bool {
+	nested := []byte("[" + value + "]")
+	return utf8.Valid(nested) && json.Valid(nested) && json.Valid(nested[1:len(nested)-1])
 }
 
 func (p *ledPartition) findResult(ctx context.Context, lookup *resultLookup) (best result.Result, found bool, _ error) {

@@ -79,6 +79,11 @@ func tighten(node any, closed bool) {
 		if format, _ := node["format"].(string); formatPatterns[format] != "" && node["pattern"] == nil {
 			node["pattern"] = formatPatterns[format]
 		}
+		if also := node["x-also"]; also != nil { // The server accepts a union, which client generators would mishandle.
+			node["anyOf"] = []any{map[string]any{"type": node["type"]}, also}
+			delete(node, "type")
+			delete(node, "x-also")
+		}
 		for _, child := range node {
 			tighten(child, closed)
 		}

@@ -2,6 +2,7 @@ package recordjson
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,27 @@ func TestLongReasonIsTruncatedBetweenCharacters(t *testing.T) {
 	}
 }
 
+func TestResults(t *testing.T) {
+	deep := strings.Repeat("[", 5000) + strings.Repeat("]", 5000)
+	for field, want := range map[string][2]string{
+		`"result": { "n" : 12345678901234567890, "s" : "a b" }`: {`{"n":12345678901234567890,"s":"a b"}`, ""},
+		`"result":false`:                  {"false", ""},
+		`"result":` + deep:                {deep, ""},
+		`"result_error":"it is not JSON"`: {"", "it is not JSON"},
+		`"result":"` + strings.Repeat("x", queue.MaxResultBytes-1) + `"`: {
+			"", "the result has 262145 bytes, and the limit is 262144; store it elsewhere, and return its address",
+		},
+	} {
+		acks, err := ParseAcks([]byte(`{"accept":[{` + field + `,"receipt":"A"},"B"],"accept_results":[{"receipt":"C",` + field + `}]}`))
+		outcome := queue.Outcome{Action: queue.Accept, Value: want[0], Reason: want[1]}
+		if err != nil || !slices.Equal(acks, []queue.ReceiptAck{
+			{Receipt: "A", Outcome: outcome}, {Receipt: "B", Outcome: queue.Outcome{Action: queue.Accept}}, {Receipt: "C", Outcome: outcome},
+		}) {
+			t.Errorf("%.50s: %.200v, %v", field, acks, err)
+		}
+	}
+}
+
 func TestInvalidReceives(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"limit":0}`:                  "limit: expected an integer from 1 to 1000, got 0",
@@ -63,12 +85,14 @@ func TestInvalidReceives(t *testing.T) {
 		`{"topics":["a","b","c","d"]}`: "topics: expected at most 3",
 		`{"value":"xml"}`:              "value: expected json",
 		`{"accept":[""]}`:              "accept[0]: expected the receipt of a received record",
-		`{"accept":[{"receipt":"A"}]}`: "accept[0]: expected a string, got an object",
+		`{"accept":[{"result":1}]}`:    "accept[0].receipt: is required",
+		`{"accept":[{"result":{]}]}`:   "accept[0].result",
 		`{"release":["A"]}`:            `release[0]: expected an object, got a string: write {"receipt":"…"}`,
 		`{"reject":[{"reason":"x"}]}`:  "reject[0].receipt: is required",
 		`{"renew":[{"delay_ms":1}]}`:   "renew[0].delay_ms: unknown field",
 		`{} {}`:                        "unexpected data",
-		`{"accept":[` + strings.Repeat(`"A",`, MaxReceipts-1) + `"A"],"renew":[{"receipt":"A"}]}`: "more than 1000 receipts",
+		`{"renew":[{"receipt":"A","progress":"` + strings.Repeat("x", queue.MaxProgressBytes) + `"}]}`: "renew[0].progress: has 1026 bytes",
+		`{"accept":[` + strings.Repeat(`"A",`, MaxReceipts-1) + `"A"],"renew":[{"receipt":"A"}]}`:      "more than 1000 receipts",
 	} {
 		_, err := ParseReceive([]byte(body), receiveLimits)
 		if p, _ := problem.From(err); p.Status != 400 || !strings.Contains(p.Detail, want) {
@@ -80,7 +104,7 @@ func TestInvalidReceives(t *testing.T) {
 // Whatever the parser accepts is JSON within the limits, and whatever it rejects is the client's error.
 func FuzzParseReceive(f *testing.F) {
 	f.Add([]byte(fullReceive))
-	f.Add([]byte(`{"accept":["A"]}`))
+	f.Add([]byte(`{"accept":["A",{"receipt":"B","result":{"a":[1]}}],"renew":[{"receipt":"C","progress":0.5}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		r, err := ParseReceive(body, receiveLimits)
 		if err != nil {

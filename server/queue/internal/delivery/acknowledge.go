@@ -98,10 +98,10 @@ func (s *State) acknowledged(a *Ack) (list []entry, valid bool) {
 	return list, true
 }
 
-// anyCanceled reports whether one of the examined offsets from first to last is known to be canceled.
+// anyCanceled reports whether one of the examined offsets from first to last is known to be canceled, also by a later record of its key.
 func (s *State) anyCanceled(first, last int64) bool {
 	for offset := first; offset <= last; offset++ {
-		if s.Job(Record{Offset: offset}).State == Canceled {
+		if j := s.Job(Record{Offset: offset}); j.State == Canceled || j.Detail == DetailSuperseded {
 			return true
 		}
 	}

@@ -373,3 +373,47 @@ func FuzzLoadLocks(f *testing.F) {
 		}
 	})
 }
+
+func TestWorkersOutliveAHandover(t *testing.T) {
+	f := newLockFixture(t, 5, nil)
+	for _, r := range []Request{{Worker: "a", MaxRecords: 2}, {MaxRecords: 1}, {Worker: "zoë", MaxRecords: 1}, {Worker: "a", MaxRecords: 1}} {
+		f.request(r)
+		f.pass(time.Second)
+	}
+	f.renew(0, Ack{Progress: "1"})
+	f.renew(0, Ack{})
+	if j := f.Job(Record{}); j.Progress != "1" {
+		t.Errorf("a renewal without progress leaves %q", j.Progress)
+	}
+	f.handOver()
+	for offset, want := range []Holder{{"a", epoch}, {"a", epoch}, {}, {"zoë", epoch + 2*second}, {"a", epoch + 3*second}} {
+		if j := f.Job(Record{Offset: int64(offset)}); j.Holder != want {
+			t.Errorf("%+v, want %+v", j, want)
+		}
+	}
+	f.renew(0, Ack{Progress: "2"})
+	f.ack(Return, 0)
+	f.receive(0)
+	if j := f.Job(Record{}); j.Progress != "" || j.Holder != (Holder{}) {
+		t.Errorf("a new delivery has %+v", j)
+	}
+}
+
+func TestReserveKeepsAnAcceptValid(t *testing.T) {
+	f := newLockFixture(t, 2, func(c *Config) { c.Timeout = 30 * time.Second })
+	f.receive(0, 1)
+	f.pass(29 * time.Second)
+	accept := Ack{Lease: f.leases[0], Action: Accept}
+	if _, ok := f.Reserve(Ack{Lease: f.leases[1], Action: Accept}, time.Minute); ok {
+		t.Error("the lease of another record is valid")
+	}
+	if it, ok := f.Reserve(accept, time.Minute); !ok || it.Offset != 0 {
+		t.Fatalf("%+v, %v", it, ok)
+	}
+	f.pass(59 * time.Second)
+	f.expectLockedFor(0, time.Second)
+	f.ack(Accept, 0)
+	if _, ok := f.Reserve(accept, time.Minute); ok {
+		t.Error("a repeated accept would store another result")
+	}
+}

@@ -46,6 +46,21 @@ func TestTake(t *testing.T) {
 	}
 }
 
+func TestLowerRankGoesFirst(t *testing.T) {
+	var l Limiter
+	for i, s := range []struct {
+		at                  time.Duration
+		rank, want, granted int
+	}{
+		{0, 0, 2, 1}, {time.Hour, 1, 1, 0}, {time.Hour, 0, 1, 1}, // It wants no more.
+		{2 * time.Hour, 1, 2, 1}, {3 * time.Hour, 0, 2, 1}, {4*time.Hour + time.Second, 1, 1, 1}, // It has missed its turn.
+	} {
+		if granted, _ := l.TakeRanked(time.Unix(0, 0).Add(s.at), Rate{time.Hour, 1}, 1, s.rank, s.want); granted != s.granted {
+			t.Errorf("step %d: granted %d, want %d", i, granted, s.granted)
+		}
+	}
+}
+
 func TestBatchWorkersReachTheRate(t *testing.T) {
 	for pause, want := range map[time.Duration]int{3 * time.Second: 30, 6 * time.Second: 60, time.Hour: 60} {
 		var l Limiter

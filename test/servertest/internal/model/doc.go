@@ -33,6 +33,8 @@
 //	jobs_test.go        the model of the queue: every job and how it ended
 //	queue_running_test.go
 //	                    a healthy worker, whose running jobs must not start again
+//	queue_results_test.go
+//	                    a worker whose results must not change, and which receives only the latest job of a key
 //	tasks_test.go       the model of the filtered queue: the states that each job may have
 //	observe_test.go     reads the state of a cluster
 //	check_test.go       compares a state with the model

@@ -44,6 +44,8 @@ func mutations() map[string]mutation {
 		"skips-dead-letters":     ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
 		"ignores-job-limits":     ofQueues(queue.Mutation{IgnoresLimits: true}, "limit ignored"),
 		"counts-postponements":   ofQueues(queue.Mutation{CountsPostponements: true}, "postponement counted"),
+		"unstored-results":       ofQueues(queue.Mutation{UnstoredResults: true}, "result lost"),
+		"keeps-superseded":       ofQueues(queue.Mutation{KeepsSuperseded: true}, "superseded job delivered"),
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},

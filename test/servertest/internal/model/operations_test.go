@@ -40,7 +40,7 @@ func operations() map[string]operation {
 		"large-rows":        {3, largeRows},
 		"kafka-produce":     {1, kafkaProduces},
 		"kafka-transaction": {3, kafkaTransactions},
-		"queue":             {6, queueClients},
+		"queue":             {7, queueClients},
 		"job-control":       {6, controlClients},
 		"rate-limit":        {3, limitedReceives},
 		"schedule":          {3, scheduleClients},

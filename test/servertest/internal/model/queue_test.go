@@ -33,6 +33,8 @@ func queueClients(w *worker) {
 		}
 	case 5:
 		runJobs(w)
+	case 6:
+		workOnLatest(w)
 	default:
 		workOnJobs(w)
 	}
@@ -56,6 +58,7 @@ func (r *run) createQueue() {
 	r.await("the paused queue is created", func() error { return r.cluster.send(r.ctx, 1, "PUT "+pausedPath, paused, jsonType).err() })
 	r.createTimedQueue()
 	r.createRunningQueue()
+	r.createLatestQueue()
 }
 
 // redeployPaused repeats the PUT of the paused queue without "paused", and checks that it still delivers nothing.
@@ -213,6 +216,7 @@ func (r *run) verifyQueue(where string, c *client, model *jobModel) {
 	w.jobs = model
 	node := func() int32 { return 1 + w.rng.Int32N(int32(len(c.httpAddrs))) }
 	r.await("the paused queue is redeployed", func() error { return w.redeployPaused(c, node) })
+	w.verifyResults(where, c)
 	end := queueEnd{counts: w.drain(c, node)}
 	r.await("the dead letters and the jobs can be read", func() (err error) {
 		if end.letters, err = c.readPages(node(), "/v1/topics/"+deadJobs+"/records?from=earliest"); err != nil {

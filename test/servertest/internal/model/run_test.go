@@ -54,6 +54,7 @@ type run struct {
 	leases    leaseModel
 	chats     chatModel
 	running   runningModel
+	results   resultModel
 
 	comparedReads, damagedIndexes atomic.Int32 // for the timeline
 

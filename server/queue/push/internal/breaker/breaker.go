@@ -9,7 +9,7 @@
 // one succeeds. If the failures may be those of bad records, a new record does not wait for that probe.
 //
 // A status that calls a record invalid needs less evidence: once the endpoint has accepted a new record in between, all
-// further failures of the bad record count, until the breaker opens again.
+// further failures of the bad record count, as long as no new record has failed since the last success.
 //
 // The package is pure.
 package breaker
@@ -205,7 +205,7 @@ func (b *Breaker) Failed(now time.Time, a *Attempt, f Failure) Verdict {
 	h.inOutage = b.Open()
 
 	overloaded := f.Kind == Unavailable && b.overload > 0
-	invalid := f.Invalid && h.suspect && b.consistent
+	invalid := f.Invalid && h.suspect && b.consistent && len(b.run) == 0
 	atFault := (singledOut && !overloaded && !past.inOutage || invalid) && !h.inOutage
 	overdue := f.Kind == Rejected && now.Sub(h.since) >= MaxWait
 	b.overdue = overdue && a.Uncountable

@@ -14,6 +14,9 @@ import (
 func refused() Failure     { return Failure{Kind: Unprocessed, Reason: "refused"} }
 func unavailable() Failure { return Failure{Kind: Unavailable, Reason: "503"} }
 func rejected() Failure    { return Failure{Kind: Rejected, Reason: "500", Search: time.Second} }
+func invalid() Failure {
+	return Failure{Kind: Rejected, Reason: "422", Search: 10 * time.Millisecond, Invalid: true}
+}
 
 type job struct {
 	id, counted, attempts int
@@ -102,6 +105,10 @@ func (w *world) send() {
 	if w.Open() {
 		if room = 0; w.ProbeDue(w.now) {
 			room = 1
+		} else if w.SearchDue(w.now) && len(jobs) > 0 && jobs[0].attempts == 0 {
+			room = 1
+		} else if w.SearchDue(w.now) {
+			w.FoundNothing(w.now)
 		}
 	}
 	for _, j := range jobs[:min(room, len(jobs))] {
@@ -164,7 +171,7 @@ func failing(f Failure, bad func(id int) bool) func(int) Failure {
 }
 
 func TestOutageCountsNothing(t *testing.T) {
-	for _, f := range []Failure{refused(), unavailable(), rejected()} {
+	for _, f := range []Failure{refused(), unavailable(), rejected(), invalid()} {
 		for _, records := range []int{1, 2, 3, 100} {
 			for _, concurrency := range []int{1, 16} {
 				t.Run(fmt.Sprint(f.Reason, records, concurrency), func(t *testing.T) {
@@ -194,7 +201,7 @@ func TestOutageCountsNothing(t *testing.T) {
 }
 
 func TestFalseRecoveryCountsNothing(t *testing.T) {
-	for _, tc := range [][2]Failure{{unavailable(), unavailable()}, {refused(), rejected()}, {rejected(), rejected()}} {
+	for _, tc := range [][2]Failure{{unavailable(), unavailable()}, {refused(), rejected()}, {rejected(), rejected()}, {invalid(), invalid()}} {
 		w := newWorld(20, 16, 1, always(tc[0]))
 		w.run(time.Hour)
 		w.respond = func(int) Failure {
@@ -226,8 +233,8 @@ func (w *world) live(d time.Duration) {
 	}
 }
 
-func (w *world) randomOutage() (respond func(int) Failure) {
-	failures := [][]Failure{{rejected()}, {rejected()}, {unavailable()}, {refused(), unavailable(), rejected()}}[w.random.IntN(4)]
+func (w *world) randomOutage(rejection Failure) (respond func(int) Failure) {
+	failures := [][]Failure{{rejection}, {rejection}, {unavailable()}, {refused(), unavailable(), rejection}}[w.random.IntN(4)]
 	return func(int) Failure { return failures[w.random.IntN(len(failures))] }
 }
 
@@ -237,7 +244,7 @@ func TestNoOutageShorterThanMaxWaitCounts(t *testing.T) {
 			w := randomWorld(seed)
 			w.maxDeliveries = 1
 			w.live(time.Second)
-			w.respond = w.randomOutage()
+			w.respond = w.randomOutage([]Failure{rejected(), invalid()}[seed/4%2])
 			w.write(1)
 			length := []time.Duration{time.Second, 5 * time.Second, time.Minute, MaxWait - time.Hour}[seed%4]
 			w.live(length)
@@ -260,7 +267,7 @@ func TestEachFurtherOutageCountsAtMostOnce(t *testing.T) {
 		w := randomWorld(seed)
 		w.maxDeliveries = 1000
 		for earlier := range 6 {
-			w.respond = w.randomOutage()
+			w.respond = w.randomOutage(rejected())
 			w.live(time.Duration(1+w.random.IntN(20)) * time.Second)
 			w.respond = always(Failure{})
 			w.live(time.Duration(1+w.random.IntN(2000)) * time.Millisecond)
@@ -310,6 +317,42 @@ func TestProbesPassARunOfBadRecords(t *testing.T) {
 	}
 	w.trickle(4, time.Minute)
 	w.expect(t, 14, 50)
+}
+
+func TestInvalidRecordsDoNotDelayAValidOne(t *testing.T) {
+	for _, concurrency := range []int{1, 16} {
+		w := newWorld(5, concurrency, 5, failing(invalid(), func(id int) bool { return id < 5 }))
+		w.run(10 * time.Minute)
+		w.expect(t, 0, 0)
+		w.trickle(1, idleSearch+200*time.Millisecond)
+		if !w.jobs[5].done {
+			t.Errorf("the valid record is %+v", *w.jobs[5])
+		}
+		w.run(2 * time.Minute)
+		w.expect(t, 1, 5)
+	}
+}
+
+// Each record gets one request at once, and otherwise the probes keep their pace.
+func TestBadDeploymentCountsNothing(t *testing.T) {
+	w := newWorld(5, 16, 1, always(Failure{}))
+	w.run(time.Second)
+	w.respond = always(invalid())
+	w.trickle(100, 6*time.Second)
+	if w.expect(t, 5, 0); w.requests > 300 || !w.State(w.now).Open {
+		t.Errorf("%d requests, and the state %+v", w.requests, w.State(w.now))
+	}
+	w.respond = always(Failure{})
+	w.run(time.Minute)
+	w.expect(t, 105, 0)
+}
+
+func TestNewRejectionProtectsEarlierRecords(t *testing.T) {
+	w := newWorld(1, 16, 2, failing(invalid(), func(id int) bool { return id != 1 }))
+	w.run(time.Minute)
+	w.trickle(2, 100*time.Millisecond)
+	w.run(time.Hour)
+	w.expect(t, 1, 0)
 }
 
 func TestRejectedRecordsCountAfterMaxWait(t *testing.T) {
