@@ -95,6 +95,8 @@ func (q queue) process(ctx context.Context, group string, records int) (float64,
 type jobClient struct {
 	url       string
 	limit     int
+	wait      time.Duration
+	result    string // of each accept; empty: none
 	receipts  []byte // of the last response, as the elements of a JSON array
 	body      bytes.Buffer
 	transport http.Transport
@@ -113,7 +115,7 @@ func queueURL(node *process, name string) string {
 
 // receive accepts the previous records, and returns the number of new ones.
 func (c *jobClient) receive(ctx context.Context) (n int, err error) {
-	body := fmt.Appendf(nil, `{"limit":%d,"accept":[%s]}`, c.limit, c.receipts)
+	body := fmt.Appendf(nil, `{"limit":%d,"wait_ms":%d,"accept":[%s]}`, c.limit, c.wait.Milliseconds(), c.receipts)
 	resp, err := c.transport.RoundTrip(httpcall.New(ctx, "POST "+c.url, bytes.NewReader(body), httpcall.JSON))
 	if err != nil {
 		return 0, err
@@ -135,7 +137,11 @@ func (c *jobClient) receive(ctx context.Context) (n int, err error) {
 		}
 		_, rest, _ = bytes.Cut(rest, []byte(`"receipt":"`))
 		receipt, _, _ := bytes.Cut(rest, []byte(`"`))
-		c.receipts = append(append(append(c.receipts, '"'), receipt...), '"', ',')
+		if c.result == "" {
+			c.receipts = append(append(append(c.receipts, '"'), receipt...), '"', ',')
+		} else {
+			c.receipts = fmt.Appendf(c.receipts, `{"receipt":"%s","result":%s},`, receipt, c.result)
+		}
 	}
 }
 
@@ -149,11 +155,22 @@ func putQueue(ctx context.Context, node *process, name string, settings map[stri
 
 // chronikJobs lets all workers hold records at the same time, as NATS does without MaxAckPending.
 func chronikJobs(node *process, topic string, limit int) queue {
+	return chronikJobsWith(node, topic, limit, "")
+}
+
+// chronikJobsWith keeps a result for each job, unless that is empty.
+func chronikJobsWith(node *process, topic string, limit int, result string) queue {
 	return queue{"chronik", func(ctx context.Context, name string) (workers []worker, err error) {
 		for i := range jobWorkers {
-			workers = append(workers, newJobClient(ctx, node.mate(i), name, limit).receive)
+			c := newJobClient(ctx, node.mate(i), name, limit)
+			c.result = result
+			workers = append(workers, c.receive)
 		}
-		return workers, putQueue(ctx, node, name, map[string]any{"topics": []string{topic}, "max_locked": 10_000, "lock_ms": 600_000})
+		settings := map[string]any{"topics": []string{topic}, "max_locked": 10_000, "lock_ms": 600_000}
+		if result != "" {
+			settings["result_ttl_ms"] = time.Hour.Milliseconds()
+		}
+		return workers, putQueue(ctx, node, name, settings)
 	}}
 }
 

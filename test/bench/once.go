@@ -29,6 +29,8 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"poll", b.polls},
 		{"ack", b.acks},
 		{"jobs", b.jobs},
+		{"results", b.results},
+		{"joblist", b.jobLists},
 		{"delayed", b.delayed},
 		{"push", b.pushes},
 		{"filter", b.filters},

@@ -82,6 +82,7 @@ func goals() []goal {
 		pollGoals(),
 		ackGoals(),
 		jobGoals(),
+		resultGoals(),
 		delayedGoals(),
 		pushGoals(),
 		beforeGoals(),

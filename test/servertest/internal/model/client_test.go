@@ -45,7 +45,7 @@ func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
 		return conn, nil
 	}
 	r.t.Cleanup(transport.CloseIdleConnections)
-	topics := []string{events, expiring, table, input, feed, resized, jobs, deadJobs, groupOffsets, transactions, queueStates}
+	topics := []string{events, expiring, table, input, feed, resized, jobs, deadJobs, jobResults, groupOffsets, transactions, queueStates}
 	for _, spec := range r.optionalTopics() {
 		topics = append(topics, spec.Name)
 	}

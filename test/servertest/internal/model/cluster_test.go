@@ -266,6 +266,7 @@ func (r *run) createTopics() {
 		{Name: feed, Partitions: feedPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: resized, Partitions: resizedPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: jobs, Partitions: jobPartitions, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: jobResults, Partitions: 1, Configs: map[string]string{"chronik.results": "true"}},
 		{Name: deadJobs, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: queueStates, Partitions: 2, Configs: compacted(eagerCompaction)},
 		{Name: groupOffsets, Partitions: 2, Configs: compacted(eagerCompaction)},

@@ -10,7 +10,7 @@ import (
 )
 
 // latestPath is a fifth queue of the jobs. It keeps results, and delivers only the latest job of a key.
-const latestPath = "/v1/queues/latest"
+const latestPath, jobResults = "/v1/queues/latest", "latest.results"
 
 // resultModel is what the queue's one worker knows.
 type resultModel struct {
@@ -120,7 +120,7 @@ func (w *worker) acceptWithResult(j keyedJob) {
 	_, _ = w.checkResult("after an accept", w.cluster.client, j.jobPlace)
 }
 
-// checkResult compares a job with the model, and reports whether it was superseded. A copy of the cluster may lack
+// checkResult compares a job with the model, and reports whether it was superseded. A backup may lack
 // an accept, but never the result of an accept that it has.
 func (w *worker) checkResult(where string, c *client, place jobPlace) (superseded bool, _ error) {
 	var got struct{ State, Detail, Result string }
@@ -134,6 +134,7 @@ func (w *worker) checkResult(where string, c *client, place jobPlace) (supersede
 	defer w.results.mu.Unlock()
 	job, original := w.results.jobs[place], c == w.run.cluster.client && !w.uses("standby")
 	switch {
+	case got.State == "accepted" && got.Result == "" && w.standby != nil && w.standby.plan.forced: // The results are copied separately.
 	case got.State == "accepted" && (job == nil || !slices.Contains(job.sent, got.Result)):
 		w.violate("result lost: %s, %s is %+v, and the worker has %+v", where, place.path(), got, job)
 	case job == nil || !original:
