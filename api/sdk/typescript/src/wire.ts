@@ -600,6 +600,15 @@ export interface components {
             /** @description The user whose permission and quota apply to dead letters. Absent if none is known, or with the topic. */
             dead_letter_owner?: string;
             ordering: string;
+            /** @description `topics`, which are then in the order of their priority. Absent if there is no priority. */
+            priority?: string;
+            /** @description Absent if false. */
+            latest_per_key?: boolean;
+            /**
+             * Format: int64
+             * @description Absent if the queue keeps no results.
+             */
+            result_ttl_ms?: number;
             paused: boolean;
             /** @description Absent if the queue delivers all records. */
             where?: string;
@@ -655,9 +664,11 @@ export interface components {
         };
         QueueAckResult: {
             receipt: string;
-            /** @description `ok`, `expired` if the worker no longer holds the record, or `error`. */
+            /** @description `ok`, `expired` if the worker no longer holds the record, `result_rejected` if the record is accepted without the result that was sent, or `error`. */
             status: string;
             error?: components["schemas"]["Problem"];
+            /** @description Why the result was rejected. */
+            result_error?: string;
         };
         QueueAckResults: {
             /** @description One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`. */
@@ -668,7 +679,7 @@ export interface components {
              */
             failed: number;
         };
-        /** @description `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
+        /** @description `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
         QueueBlocked: string;
         QueueDeadLetters: {
             jobs: components["schemas"]["QueueJob"][];
@@ -688,7 +699,7 @@ export interface components {
             /** Format: int32 */
             partition: number;
             offset: components["schemas"]["Offset"];
-            /** @description `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how. */
+            /** @description `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, exceeded `max_age_ms`, or has a later job with `latest_per_key`), or `done` if it has ended and the queue no longer knows how. */
             state: string;
             /** @description Why the job is skipped, or what else it waits for, such as its key. */
             detail?: string;
@@ -712,13 +723,26 @@ export interface components {
              * @description When the lock of a locked job expires.
              */
             locked_until?: string;
+            /** @description The worker that holds a locked job. */
+            worker?: string;
+            /**
+             * Format: date-time
+             * @description When that worker received the job.
+             */
+            started_at?: string;
+            /** @description What that worker has last reported with a renewal. */
+            progress?: unknown;
+            /** @description The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`. */
+            result?: unknown;
+            /** @description Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired. */
+            result_error?: string;
             /** @description The reason of the latest failed delivery, truncated to 256 bytes. */
             last_error?: string;
             /** Format: date-time */
             last_error_at?: string;
             /** @description The traceback of that failure, if the worker sent one and it is still kept. */
             last_traceback?: string;
-            /** @description Present in a list of dead letters, unless the record can no longer be read. */
+            /** @description Present in a list of jobs, unless the record can no longer be read. */
             record?: components["schemas"]["Record"];
         };
         /** @description A record in one of the queue's topics. */
@@ -904,6 +928,11 @@ export interface components {
              * @description The queue's time limit for this delivery, if it has one.
              */
             timeout_ms?: number;
+            /**
+             * Format: int32
+             * @description The size limit of this job's result, as compact JSON. Absent if the queue keeps no results.
+             */
+            max_result_bytes?: number;
             /** @description Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit does not run, and an expired lock does not count as a delivery. */
             alone?: boolean;
         };
@@ -970,6 +999,15 @@ export interface components {
             dead_letter_topic?: string | null;
             /** @description `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in its partition are done or dead. */
             ordering?: string | null;
+            /** @description `none` (the default) or `topics`. With `topics`, the jobs of a topic are delivered only while the topics before it in `topics` have no job to deliver. A request that turns this on for several topics must also have `topics`. */
+            priority?: string | null;
+            /** @description If true, a waiting or delayed job is skipped once its partition has a later job with its key. Defaults to false. */
+            latest_per_key?: boolean | null;
+            /**
+             * Format: int64
+             * @description How long the result of an accepted job is kept, in milliseconds. Results are stored in the topic that has the queue's name followed by `.results`. Defaults to null, which keeps no results.
+             */
+            result_ttl_ms?: number | null;
             /** @description A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or false. */
             paused?: boolean | null;
             /** @description Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails because of their content, such as a missing field. Such a failure raises the alert `ChronikQueueSkipsJobs`. A record that exceeds the expression's cost limit becomes dead. Defaults to null. */
@@ -1256,13 +1294,13 @@ export interface components {
             warnings?: string[];
         };
         SignedURLSpec: {
-            /** @description The topic. It need not exist yet. */
+            /** @description The topic. It need not exist yet, except for `get_job`. */
             topic: string;
             /**
-             * @description `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+             * @description `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error.
              * @enum {string}
              */
-            operation?: "read" | "follow" | "get_key" | "write";
+            operation?: "read" | "follow" | "get_key" | "write" | "get_job";
             /**
              * Format: int32
              * @description Allow only this partition.
@@ -1288,6 +1326,13 @@ export interface components {
              * @description The URL's lifetime, in seconds. Defaults to an hour.
              */
             expires_in_seconds?: number;
+            /** @description For `get_job`, the queue. */
+            queue?: string;
+            /**
+             * Format: int64
+             * @description For `get_job`, the offset of the job's record.
+             */
+            offset?: number;
         };
         Topic: {
             /**

@@ -195,7 +195,7 @@ class Partition(TypedDict):
 
 QueueBlocked: TypeAlias = str
 """
-`max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+`max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 """
 
 
@@ -417,6 +417,9 @@ QueueSettings = TypedDict(
         "backoff_ms": NotRequired[list[BackoffM] | None],
         "dead_letter_topic": NotRequired[str | None],
         "ordering": NotRequired[str | None],
+        "priority": NotRequired[str | None],
+        "latest_per_key": NotRequired[bool | None],
+        "result_ttl_ms": NotRequired[int | None],
         "paused": NotRequired[bool | None],
         "where": NotRequired[str | None],
         "rate_limit": NotRequired[QueueRateLimit | None],
@@ -921,6 +924,9 @@ Queue = TypedDict(
         "dead_letter_topic": NotRequired[str | None],
         "dead_letter_owner": NotRequired[str],
         "ordering": str,
+        "priority": NotRequired[str],
+        "latest_per_key": NotRequired[bool],
+        "result_ttl_ms": NotRequired[int],
         "paused": bool,
         "where": NotRequired[str],
         "rate_limit": NotRequired[QueueRateLimit | None],
@@ -954,7 +960,7 @@ class QueueJob(TypedDict):
     offset: Offset
     state: str
     """
-    `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how.
+    `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, exceeded `max_age_ms`, or has a later job with `latest_per_key`), or `done` if it has ended and the queue no longer knows how.
     """
     detail: NotRequired[str]
     """
@@ -976,6 +982,26 @@ class QueueJob(TypedDict):
     """
     When the lock of a locked job expires.
     """
+    worker: NotRequired[str]
+    """
+    The worker that holds a locked job.
+    """
+    started_at: NotRequired[str]
+    """
+    When that worker received the job.
+    """
+    progress: NotRequired[Any]
+    """
+    What that worker has last reported with a renewal.
+    """
+    result: NotRequired[Any]
+    """
+    The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`.
+    """
+    result_error: NotRequired[str]
+    """
+    Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired.
+    """
     last_error: NotRequired[str]
     """
     The reason of the latest failed delivery, truncated to 256 bytes.
@@ -987,7 +1013,7 @@ class QueueJob(TypedDict):
     """
     record: NotRequired[Record]
     """
-    Present in a list of dead letters, unless the record can no longer be read.
+    Present in a list of jobs, unless the record can no longer be read.
     """
 
 
