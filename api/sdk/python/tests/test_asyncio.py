@@ -32,7 +32,25 @@ async def test_follow_continues_after_a_canceled_wait(topic):
 
 
 @pytest.mark.parametrize("timeout", [None, 600])
-async def test_canceled_worker_gives_back_its_jobs(client, topic, timeout):
+async def test_shutdown_cancels_the_handler_and_waits_for_its_cleanup(client, topic, timeout, patch):
+    patch("handler", "_CLEANUP_TIME", 600)
+    await topic.write(0)
+    stop, cleaned = asyncio.Event(), []
+
+    async def handle(job):
+        stop.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(0.1)
+            cleaned.append(job.lock_lost)
+
+    await client.queue(topic.name).work(handle, topics=topic.name, concurrency=2, timeout=timeout, stop=stop, shutdown_timeout=0)
+    assert (cleaned, client_tasks()) == ([True], [])
+
+
+@pytest.mark.parametrize("options", [{}, {"timeout": 600}, {"shutdown_timeout": 600}])
+async def test_canceled_worker_gives_back_its_jobs(client, topic, options):
     await topic.write_batch([Message(0), Message(1)])
     queue, started = client.queue(topic.name), asyncio.Queue()
 
@@ -40,7 +58,7 @@ async def test_canceled_worker_gives_back_its_jobs(client, topic, timeout):
         started.put_nowait(job)
         await asyncio.Event().wait()
 
-    task = asyncio.create_task(queue.work(handle, topics=topic.name, concurrency=2, lock=600, timeout=timeout))
+    task = asyncio.create_task(queue.work(handle, topics=topic.name, concurrency=2, lock=600, **options))
     await started.get()
     await started.get()
     await cancel(task)

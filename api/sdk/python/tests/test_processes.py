@@ -223,3 +223,16 @@ def test_throwaway_node_ends_with_a_killed_process(node, name):
     directory = Path(run(node, name, program, -signal.SIGKILL))
     assert directory.name.startswith("chronik-")
     Wait.until(lambda: not directory.exists())
+
+
+def test_deadline_after_a_signal_ends_the_process_and_uses_no_delivery(node, client, topic):
+    topic.write("x")
+    program = """
+        import time
+        def hang(_):
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(600)
+        client.queue(topic.name).work(hang, topics=topic.name, lock=600, shutdown_timeout=0.1)
+    """
+    assert "shutdown_timeout: 1 of the jobs did not finish" in run(node, topic.name, program)
+    assert [job.delivery for job in client.queue(topic.name).receive(wait=60)] == [1]

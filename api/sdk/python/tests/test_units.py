@@ -166,11 +166,14 @@ def test_ack_request_fits_the_servers_limits():
     assert len(ack_request("", [Ack("accept", "r")] * 1500)[1]) == 1000
     for traceback in (None, "\0" * 5000):
         assert len(ack_request("", [Ack("reject", "r", "\0" * 5000, traceback=traceback)] * 1000)[0].body) < 1 << 20
+    request, taken = ack_request("", [Ack("accept", "r", value=b"1" * (256 << 10))] * 1000)
+    assert (len(taken), len(request.body) < 1 << 20) == (3, True)
 
 
 def test_errors_survive_pickling():
     conflict = chronik.ConflictError("detail", code="conflict", status=409, outcome="unknown")
     of_jobs = chronik.Release("why", 1), chronik.Postpone(1), chronik.JobTimeoutError("slow", traceback="here")
+    of_jobs += (chronik.JobDeadError("dead", code="job_dead", job={"state": "dead"}),)
     for error in (conflict, chronik.ClosedError("closed"), chronik.BatchError("some", results=[conflict]), *of_jobs):
         restored = pickle.loads(pickle.dumps(error))
         assert (type(restored), str(restored), repr(vars(restored))) == (type(error), str(error), repr(vars(error)))

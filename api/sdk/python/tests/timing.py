@@ -7,6 +7,7 @@ FLAVORS = ("chronik._async", "chronik._sync")
 
 # After these few seconds, the client gives up on a node. An overloaded machine must not look like a node that hangs.
 SHORT_LIMITS = {
+    "jobs": ("_RESULT_GRACE",),
     "member": ("_LAST_COMMIT_TIME", "_LEAVE_TIME", "_POLL_END_TIME"),
     "producer": ("_LIMIT_TIMEOUT", "_INTERRUPT_PATIENCE"),
     "transport": ("_CONNECT_TIMEOUT", "_STOP_GRACE"),

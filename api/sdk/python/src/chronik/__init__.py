@@ -5,7 +5,7 @@ from ._async.client import AsyncClient
 from ._async.feed import AsyncFeed, AsyncRecords
 from ._async.group import AsyncGroup
 from ._async.job import AsyncJob
-from ._async.jobs import AsyncDeadLetters, AsyncJobHandle
+from ._async.jobs import AsyncDeadLetters, AsyncJobHandle, AsyncJobList
 from ._async.key import AsyncKeyHandle
 from ._async.keys import AsyncKeys
 from ._async.lease import AsyncLease
@@ -17,7 +17,7 @@ from ._async.schemas import AsyncSchemas
 from ._async.topic import AsyncTopic
 from ._async.transactions import AsyncTransactions
 from ._encoding import JSONEncoder
-from ._jobs import DeadLetter, JobID
+from ._jobs import DeadLetter, JobID, JobState, ListedJob
 from ._messages import Message
 from ._reads import ReadOptions, SearchOptions
 from ._records import Page, Record, WriteResult
@@ -25,7 +25,7 @@ from ._sync.client import Client
 from ._sync.feed import Feed, Records
 from ._sync.group import Group
 from ._sync.job import Job
-from ._sync.jobs import DeadLetters, JobHandle
+from ._sync.jobs import DeadLetters, JobHandle, JobList
 from ._sync.key import KeyHandle
 from ._sync.keys import Keys
 from ._sync.lease import Lease
@@ -44,6 +44,10 @@ from .errors import (
     ClosedError,
     ConflictError,
     InvalidRequestError,
+    JobCanceledError,
+    JobDeadError,
+    JobResultError,
+    JobSkippedError,
     JobTimeoutError,
     LeaseLostError,
     NetworkError,
@@ -55,6 +59,8 @@ from .errors import (
     Reject,
     Release,
     RequestTimeoutError,
+    ResultTimeoutError,
+    ResultUnavailableError,
     StreamClosedError,
     UnavailableError,
     WebhookVerificationError,
@@ -69,6 +75,7 @@ __all__ = [
     "AsyncGroupBatch",
     "AsyncJob",
     "AsyncJobHandle",
+    "AsyncJobList",
     "AsyncKeyHandle",
     "AsyncKeys",
     "AsyncLease",
@@ -94,13 +101,20 @@ __all__ = [
     "InvalidRequestError",
     "JSONEncoder",
     "Job",
+    "JobCanceledError",
+    "JobDeadError",
     "JobHandle",
     "JobID",
+    "JobList",
+    "JobResultError",
+    "JobSkippedError",
+    "JobState",
     "JobTimeoutError",
     "KeyHandle",
     "Keys",
     "Lease",
     "LeaseLostError",
+    "ListedJob",
     "Message",
     "NetworkError",
     "NotFoundError",
@@ -117,6 +131,8 @@ __all__ = [
     "Reject",
     "Release",
     "RequestTimeoutError",
+    "ResultTimeoutError",
+    "ResultUnavailableError",
     "Schedule",
     "Schemas",
     "SearchOptions",

@@ -7,8 +7,8 @@ import re
 from base64 import b64encode
 from typing import Any
 
-# A quote inside a string is escaped, so outside the documents this matches only the two fields of a record.
-_FIELD = re.compile(r'"(key_)?json":')
+# A quote inside a string is escaped, so outside the documents this matches only the two fields of a record, and a job's progress.
+_FIELD = re.compile(r'"(key_)?json":|"(progress)":')
 _SPACE = re.compile(r"[ \t\r\n]*")
 _TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|([\[{])|([\]}])')
 
@@ -24,6 +24,9 @@ def load_decoded(body: bytes) -> Any:
     while field := _FIELD.search(text, position):
         parts.append(body[position : field.start()])
         position = _after_space(text, _end_of_document(scanner, text, _after_space(text, field.end())))
+        if field[2]:  # The application's own fields may have any name.
+            parts.append(body[field.start() : position])
+            continue
         parts.append(b'"key_json":null' if field[1] else b'"encoding":"base64","value":"%s"' % b64encode(body[field.end() : position]))
     return json.loads(b"".join([*parts, body[position:]]))
 

@@ -9,6 +9,7 @@ from ._times import millis
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from . import types
     from ._records import WriteResult
     from ._times import Duration
 
@@ -149,6 +150,34 @@ class JobTimeoutError(ChronikError):
     def __init__(self, detail: str, *, traceback: str = "") -> None:
         super().__init__(detail, code="job_timeout")
         self.traceback = traceback
+
+
+class JobResultError(ChronikError):
+    """JobHandle.result has no value to return. `job` is the job's last known state, or None if no node has responded."""
+
+    def __init__(self, detail: str, *, code: str = "error", job: types.QueueJob | None = None) -> None:
+        super().__init__(detail, code=code, retryable=code == "result_timeout")
+        self.job = job
+
+
+class JobDeadError(JobResultError):
+    """The job was rejected, or has failed in all of its deliveries. The code is "job_dead"."""
+
+
+class JobCanceledError(JobResultError):
+    """The job was canceled or purged. The code is "job_canceled"."""
+
+
+class JobSkippedError(JobResultError):
+    """The queue has skipped the job, for example for a later job with its key. The code is "job_skipped"."""
+
+
+class ResultUnavailableError(JobResultError):
+    """The job has ended, but its result was not kept or has expired. The code is "result_unavailable"."""
+
+
+class ResultTimeoutError(JobResultError):
+    """The job has not ended in time, and may still run. The code is "result_timeout"."""
 
 
 class Postpone(Exception):

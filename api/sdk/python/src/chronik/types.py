@@ -209,6 +209,40 @@ class QueueJobID(TypedDict):
     offset: Offset
 
 
+class QueueJobsChanged(TypedDict):
+    changed: int
+    """
+    The number of jobs that this request has changed.
+    """
+    next_page_token: NotRequired[str]
+    """
+    Present if a search has not reached its end. Repeat the request with it as `page_token`.
+    """
+    failed: NotRequired[int]
+    """
+    The number of records that this request skipped because `where` could not be evaluated.
+    """
+    first_failure: NotRequired[str]
+    """
+    The first skipped record and the reason.
+    """
+
+
+class QueueMinute(TypedDict):
+    time: str
+    """
+    The start of the minute.
+    """
+    completed: int
+    """
+    The jobs that were accepted.
+    """
+    failed: int
+    """
+    The deliveries that failed, whether or not a retry followed.
+    """
+
+
 class QueuePartition(TypedDict):
     """
     The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
@@ -362,25 +396,6 @@ class QueueRateLimit(TypedDict):
     """
 
 
-class QueueRedrive(TypedDict):
-    """
-    Selects dead records with either `jobs` or `where`. With neither, all are selected.
-    """
-
-    jobs: NotRequired[list[QueueJobID]]
-    """
-    If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
-    """
-    where: NotRequired[str]
-    """
-    An expression as in a search of the queue's dead letters.
-    """
-    page_token: NotRequired[str]
-    """
-    Continues a request with the same `where`.
-    """
-
-
 class QueueRedriven(TypedDict):
     redriven: int
     """
@@ -444,6 +459,17 @@ QueueSettings = TypedDict(
         "partitions": NotRequired[list[QueuePartition]],
     },
 )
+
+
+class QueueWorker(TypedDict):
+    name: str
+    """
+    The header `Log-Worker`, an IP address, the client ID of a Kafka consumer, or the node that sends a webhook.
+    """
+    locked: int
+    """
+    The number of jobs that it holds.
+    """
 
 
 class Record(TypedDict):
@@ -948,6 +974,21 @@ Queue = TypedDict(
         "partitions": NotRequired[list[QueuePartition]],
     },
 )
+
+
+class QueueActivity(TypedDict):
+    workers: list[QueueWorker]
+    """
+    Up to 1,000 workers that hold jobs, wait for a job, or have asked for one in the last 30 seconds, sorted by name.
+    """
+    history: list[QueueMinute]
+    """
+    The last 60 minutes, oldest first. The last element is the current minute.
+    """
+    incomplete: NotRequired[bool]
+    """
+    True if a node did not respond, so that its workers and counts are missing.
+    """
 
 
 class QueueJob(TypedDict):

@@ -1,4 +1,6 @@
 import json
+import os
+import socket
 from base64 import b64encode
 
 import pytest
@@ -169,3 +171,61 @@ async def test_webhook_settings_test_and_history(client, topic):
     assert [attempt["test"] async for attempt in queue.attempts(result="failed")] == [True]
     assert [attempt["webhook_id"] async for attempt in queue.job(hooks[1]).attempts()] == [hooks[1].id]
     assert [attempt async for attempt in queue.job(sent).attempts(result="failed")] == []
+
+
+async def test_jobs_are_listed_by_state_with_their_workers(client, topic):
+    queue = client.queue(topic.name)
+    await queue.create(topic.name, lock_ms=600_000)
+    await topic.write_batch([Message({"n": n}, delay=3600 if n > 2 else None) for n in range(6)])
+    (first,) = await queue.receive(wait=60)
+    await first.progress({"json": 1, "step": {"a": 0, "json": [2]}})
+    await queue.receive(wait=60, worker_name=" wörker\r\n1 ")
+    assert [job.record.json()["n"] async for job in queue.jobs(page_size=2)] == list(range(6))
+    locked = [(job.state, job.worker, job.progress, bool(job.started_at)) async for job in queue.jobs("locked", decode=True)]
+    host = f"{socket.gethostname()}:{os.getpid()}"
+    assert locked == [("locked", host, {"json": 1, "step": {"a": 0, "json": [2]}}, True), ("locked", "w_rker__1", None, True)]
+    assert [(job.offset, bool(job.due_at)) async for job in queue.jobs("delayed", where="json.n != 4")] == [(3, True), (5, True)]
+    assert {worker["name"]: worker["locked"] for worker in (await queue.activity())["workers"]} == {host: 1, "w_rker__1": 1}
+    with pytest.raises(ValueError, match="worker_name"):
+        await queue.receive(worker_name=" ")
+
+
+async def test_selected_jobs_are_canceled_and_made_due(client, topic):
+    queue = client.queue(topic.name)
+    await queue.create(topic.name)
+    written = await topic.write_batch([Message({"n": n}, delay=3600) for n in range(6)])
+    for change in (queue.cancel, queue.deliver_now):
+        assert await change(jobs=[]) == {"changed": 0}
+        for mistake in (
+            {},
+            {"jobs": None},
+            {"where": None},
+            {"where": " "},
+            {"state": None},
+            {"state": ""},
+            {"jobs": [], "state": "delayed"},
+        ):
+            with pytest.raises((TypeError, ValueError)):
+                await change(**mistake)
+    assert await queue.cancel(jobs=written[:1]) == {"changed": 1}
+    assert await queue.deliver_now(where="json.n <= 2") == {"changed": 2}
+    assert await queue.cancel(state="delayed", where="json.n != 5") == {"changed": 2}
+    assert [(job.offset, job.state) async for job in queue.jobs()] == [(1, "waiting"), (2, "waiting"), (5, "delayed")]
+
+
+async def test_a_change_of_jobs_follows_its_page_tokens(connect, proxy):
+    pages = (
+        {"changed": 2, "next_page_token": "a"},
+        {"changed": 0, "next_page_token": "b", "failed": 1, "first_failure": "why"},
+        {"changed": 1},
+    )
+    proxy.on("/cancel", *[reply(200, page) for page in pages])
+    assert await connect(proxy.url).queue("q").cancel(state="waiting") == {"changed": 3, "failed": 1, "first_failure": "why"}
+    bodies = [json.loads(request.body) for request in proxy.seen]
+    assert bodies == [{"state": "waiting"}, {"state": "waiting", "page_token": "a"}, {"state": "waiting", "page_token": "b"}]
+
+
+async def test_topics_keep_the_order_of_their_priority(client, name):
+    queue, topics = client.queue(name), [name + "-urgent", name + "-bulk"]
+    assert (await queue.ensure(topics, priority="topics"))["topics"] == topics
+    assert (await queue.alter(topics=topics[::-1]))["topics"] == topics[::-1]

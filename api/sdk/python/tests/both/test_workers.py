@@ -260,3 +260,89 @@ async def test_lock_outlasts_its_deadline_only_while_a_single_node_restarts(conn
     Script(proxy, ["a"])
     await connect(proxy.url).queue("q").work(handle, lock=1, stop=stop)
     assert seen == [lost]
+
+
+async def test_shutdown_gives_back_only_the_unfinished_jobs(client, topic, errors):
+    queue, stop, wake, started, late = client.queue(topic.name), runtime.Event(), runtime.Event(), [], []
+    await queue.ensure(topic.name, max_deliveries=1, lock_ms=600_000, result_ttl_ms=600_000)
+    finished, _, _ = await topic.write_batch([chronik.Message(name) for name in ("finishes", "hangs", "hangs")])
+
+    async def handle(job):
+        started.append(job)
+        if job.text() == "finishes":
+            return "done"
+        await AsyncWait.until(lambda: len(started) == 3 and any(other._settled for other in started))
+        stop.set()
+        await ignore_cancellation(wake)
+        late.append(job.lock_lost)
+        raise ValueError("ignored")
+
+    await queue.work(handle, concurrency=3, stop=stop, shutdown_timeout=0.2, on_error=errors.append)
+    assert await queue.job(finished).result(0) == "done"
+    assert [(job.offset, job.delivery) for job in await queue.receive(limit=3, wait=60)] == [(1, 1), (2, 1)]
+    wake.set()
+    await AsyncWait.until(lambda: len(late) == 2)
+    assert (late, [(error.code, error.detail[:2]) for error in errors]) == ([True, True], [("shutdown_timeout", "2 ")])
+
+
+@pytest.mark.parametrize("timeout", [None, 600])
+async def test_shutdown_ends_a_single_hung_handler(proxy, work, timeout):
+    script, stop, wake = Script(proxy, ["a"]), runtime.Event(), runtime.Event()
+
+    async def handle(_):
+        stop.set()
+        await wake.wait()
+
+    await work(handle, stop=stop, timeout=timeout, shutdown_timeout=0)
+    wake.set()
+    assert script.events == ["postpone a 0"]
+
+
+async def test_job_that_finishes_before_the_deadline_is_accepted(proxy, work, errors):
+    script, stop = Script(proxy, ["a"]), runtime.Event()
+
+    async def handle(_):
+        stop.set()
+        await runtime.sleep(0.2)
+
+    await work(handle, stop=stop, shutdown_timeout=600)
+    assert (script.events, errors) == (["accept a"], [])
+
+
+async def test_shutdown_repeats_the_accept_that_a_handler_is_sending(proxy, work, errors):
+    stop = threading.Event()
+    proxy.on("/ack", lambda exchange: stop.set() or proxy.hang(exchange))
+    script = Script(proxy, ["a"])
+    await work(lambda job: job.accept(), stop=stop, shutdown_timeout=0)
+    assert (script.events, errors) == (["accept a"], [])
+
+
+async def test_progress_is_coalesced_and_repeated_with_each_renewal(proxy, work, clock):
+    script, stop = Script(proxy, ["a"]), runtime.Event()
+
+    async def handle(job):
+        for percent in range(1001):
+            await job.progress(percent)
+        await AsyncWait.until(lambda: job._sent_progress == b"1000")
+        script.events.clear()
+        clock.now += 2001
+        await AsyncWait.until(lambda: script.events)
+        stop.set()
+
+    await work(handle, stop=stop)
+    sent = [json.loads(request.body)["renew"][0]["progress"] for request in proxy.requests("/ack")[:-1]]
+    assert (sent[-2:], sent == sorted(sent), len(sent) < 100) == ([1000, 1000], True, True)
+
+
+async def test_node_without_progress_still_renews_and_postpones(proxy, work, errors):
+    script, stop = Script(proxy, ["a"]), runtime.Event()
+    script.unknown = ("progress",)
+
+    async def handle(job):
+        await job.progress(1)
+        await AsyncWait.until(lambda: script.events)
+        stop.set()
+        raise chronik.Postpone(1)
+
+    await work(handle, stop=stop)
+    assert (script.events, [error.code for error in errors]) == (["renew a 6000000", "postpone a 1000"], ["progress_unsupported"])

@@ -2,16 +2,31 @@
 
 from __future__ import annotations
 
+import math
+import time
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import TYPE_CHECKING, Any, Literal, Self, cast
+from urllib.parse import unquote
 
-from .._jobs import DeadLetter, dead_letter
+from .._jobs import UNFINISHED, DeadLetter, ListedJob, dead_letter, listed_job, result_of
 from .._requests import Request, segment
+from .._retry import Retry
+from .._times import Duration, seconds
+from ..errors import ChronikError, ResultTimeoutError
+from .transport import report
 
 if TYPE_CHECKING:
     from .. import types
     from .transport import AsyncTransport
+
+_RESULT_WAIT = 20.0
+"""The seconds of one long poll, which must stay below the timeouts of proxies."""
+_RESULT_GRACE = 2.0
+"""How long a response may take after the caller's timeout."""
+_MIN_POLL_TIME = 0.25
+"""A node that shuts down responds without waiting."""
 
 
 class AsyncJobHandle:
@@ -23,14 +38,57 @@ class AsyncJobHandle:
     def __init__(self, transport: AsyncTransport, queue_path: str, job: types.QueueJobID) -> None:
         self.topic, self.partition, self.offset = job["topic"], job["partition"], job["offset"]
         self._transport = transport
+        self._queue = unquote(queue_path.rpartition("/")[2])
         self._path = f"{queue_path}/jobs/{segment('topic', self.topic)}/{self.partition}/{self.offset}"
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.topic!r}, {self.partition}, {self.offset})"
 
     async def describe(self) -> types.QueueJob:
-        """Return the job's state, its deliveries and its last error."""
+        """Return the job's state, its deliveries, its last error, and its progress or result."""
         return cast("types.QueueJob", await self._transport.call(Request("GET", self._path)))
+
+    async def result(self, timeout: Duration | None = None) -> Any:
+        """Wait until the job has ended, and return what its handler has returned. The queue needs the setting result_ttl_ms.
+
+        Temporary errors go to the client's on_error, and are retried until `timeout`, which by default has no limit.
+        If there is no result, raise a JobResultError: JobDeadError, JobCanceledError, JobSkippedError,
+        ResultUnavailableError or ResultTimeoutError.
+        """
+        limit = math.inf if timeout is None else seconds("timeout", timeout)
+        name, deadline, retry = f"{self.topic}/{self.partition}/{self.offset}", time.monotonic() + limit, Retry(longest=1.0)
+        job: types.QueueJob | None = None
+        while True:
+            began = time.monotonic()
+            left = max(deadline - began, 0)
+            wait, failure = min(left, _RESULT_WAIT), None
+            request = Request("GET", self._path, {"wait": f"{wait:.3f}"}, wait=wait, timeout=left - wait + _RESULT_GRACE, trace={})
+            try:
+                job = cast("types.QueueJob", await self._transport.attempt(request))
+            except ChronikError as error:
+                # A token can expire during a wait. The next request has a new token, or fails immediately.
+                error.retryable |= error.code == "credentials_expired" and time.monotonic() - began > _MIN_POLL_TIME
+                failure, pause = error, retry.pause_after(error)
+                await report(self._transport.on_error, error)
+            else:
+                if job["state"] not in UNFINISHED:
+                    return result_of(name, job)
+                retry.reset()
+                pause = began + _MIN_POLL_TIME - time.monotonic()
+            if time.monotonic() >= deadline:
+                status = f"it is {job['state']}" if job and not failure else f"its state is unknown after {failure}"
+                raise ResultTimeoutError(
+                    f"job {name} has no result after {limit:g}s: {status}", code="result_timeout", job=job
+                ) from failure
+            await self._transport.pause(min(pause, deadline - time.monotonic()))
+
+    async def sign(self, *, expires_in: Duration | None = None) -> types.SignedURL:
+        """Return a URL that shows this job's state, progress and result without credentials, by default for an hour.
+
+        Its holder can append "&wait=30" to wait for the job's end.
+        """
+        position = {"queue": self._queue, "topic": self.topic, "partition": self.partition, "offset": self.offset}
+        return cast("types.SignedURL", await self._transport.sign(expires_in, operation="get_job", **position))
 
     async def cancel(self) -> types.QueueJob:
         """End a waiting, delayed, locked or dead job. A worker that holds it loses its lock."""
@@ -52,8 +110,8 @@ class AsyncJobHandle:
         return cast("types.QueueJob", await self._transport.call(Request("POST", f"{self._path}/{action}", idempotent=idempotent)))
 
 
-class AsyncDeadLetters:
-    """An iterator over dead jobs. Get it with Queue.dead_letters.
+class AsyncListing[T](ABC):
+    """An iterator over jobs.
 
     Attributes:
         failed: How many jobs were left out so far because `where` could not be evaluated for them.
@@ -66,13 +124,29 @@ class AsyncDeadLetters:
         self._pages = pages
         self._jobs: deque[dict[str, Any]] = deque()
 
-    def __aiter__(self) -> AsyncDeadLetters:
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> DeadLetter:
+    async def __anext__(self) -> T:
         while not self._jobs:
             page = await anext(self._pages)
             self.failed += page.get("failed", 0)
             self.first_failure = self.first_failure or page.get("first_failure")
             self._jobs.extend(page["jobs"])
-        return dead_letter(self._jobs.popleft())
+        return self._convert(self._jobs.popleft())
+
+    @staticmethod
+    @abstractmethod
+    def _convert(wire: dict[str, Any]) -> T: ...
+
+
+class AsyncDeadLetters(AsyncListing[DeadLetter]):
+    """An iterator over dead jobs, with `failed` and `first_failure` for a search. Get it with Queue.dead_letters."""
+
+    _convert = staticmethod(dead_letter)
+
+
+class AsyncJobList(AsyncListing[ListedJob]):
+    """An iterator over jobs, with `failed` and `first_failure` for a search. Get it with Queue.jobs."""
+
+    _convert = staticmethod(listed_job)

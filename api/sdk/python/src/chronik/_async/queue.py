@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import math
+import os
+import re
+import socket
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
-from .._jobs import JobID, expression, job_id
+from .._jobs import JobID, JobState, job_id, search_text, selection
 from .._messages import dump_json, whole_number
 from .._reads import SCAN_WAIT
 from .._requests import OMITTED, Request, fields, names, segment, value_form
@@ -17,7 +20,7 @@ from ..errors import ChronikError, NotFoundError, PermissionDeniedError
 from . import runtime
 from .handler import AsyncHandler
 from .job import AsyncJob
-from .jobs import AsyncDeadLetters, AsyncJobHandle
+from .jobs import AsyncDeadLetters, AsyncJobHandle, AsyncJobList
 from .transport import POLL_WAIT, AsyncTransport, OnError
 from .worker import AsyncWorker
 
@@ -26,13 +29,14 @@ if TYPE_CHECKING:
 
 _DEFAULT_LOCK_MS = 30_000
 _MAX_PUSH_TIMEOUT = 300.0
+_MAX_WORKER_NAME = 128
 
 
 class AsyncQueue:
     """A work queue, which need not exist yet. Get it with Client.queue.
 
-    Settings have the names and units of types.QueueSettings, such as `lock_ms`, `timeout_ms` and `max_age_ms`.
-    Write `from_` for "from".
+    Settings have the names and units of types.QueueSettings, such as `lock_ms`, `timeout_ms` and `result_ttl_ms`.
+    Write `from_` for "from". With priority="topics", list the most urgent topic first.
     """
 
     def __init__(self, transport: AsyncTransport, name: str) -> None:
@@ -86,9 +90,22 @@ class AsyncQueue:
             decode: Convert values that have a schema to JSON.
             page_size: The number of jobs in a response, up to 1,000. The default is 50.
         """
-        query = {"where": None if where is None else expression(where), "value": value_form(decode), "limit": page_size}
-        request = Request("GET", self._path + "/dead-letters", query, wait=SCAN_WAIT if where else 0, decoded=decode)
-        return AsyncDeadLetters(self._transport.pages(request))
+        return AsyncDeadLetters(self._pages("dead-letters", None, where, decode, page_size))
+
+    def jobs(
+        self, state: JobState | None = None, *, where: str | None = None, decode: bool = False, page_size: int | None = None
+    ) -> AsyncJobList:
+        """Iterate over the jobs in a state, by default all unfinished jobs, one partition after another. See dead_letters."""
+        return AsyncJobList(self._pages("jobs", state, where, decode, page_size))
+
+    def _pages(self, route: str, state: str | None, where: str | None, decode: bool, page_size: int | None) -> AsyncIterator[Any]:
+        search = {name: search_text(name, value) for name, value in {"state": state, "where": where}.items() if value is not None}
+        query = {**search, "value": value_form(decode), "limit": page_size}
+        return self._transport.pages(Request("GET", f"{self._path}/{route}", query, wait=SCAN_WAIT if where else 0, decoded=decode))
+
+    async def activity(self) -> types.QueueActivity:
+        """Return the connected workers, and the completed and failed jobs of each minute in the last hour."""
+        return cast("types.QueueActivity", await self._transport.call(Request("GET", self._path + "/activity")))
 
     async def redrive(self, *, jobs: Iterable[JobID] = OMITTED, where: str = OMITTED) -> types.QueueRedriven:
         """Deliver dead jobs again: up to 1,000 `jobs`, those that dead_letters(where=where) finds, or without arguments all.
@@ -96,27 +113,36 @@ class AsyncQueue:
         An empty `jobs` selects nothing. None and an empty `where` are errors. If `where` could not be evaluated for
         some jobs, they stay dead, and the result has `failed` and `first_failure`.
         """
-        body: types.QueueRedrive = {}
-        if jobs is not OMITTED:
-            if where is not OMITTED:
-                raise ValueError("pass either jobs or where")
-            if jobs is None or isinstance(jobs, str):
-                raise TypeError(f"jobs must be a list, not {jobs!r}: omit it to select all dead jobs")
-            body["jobs"] = [job_id(job) for job in jobs]
-            if not body["jobs"]:
-                return {"redriven": 0}
-        elif where is not OMITTED:
-            body["where"] = expression(where)
-        total: types.QueueRedriven = {"redriven": 0}
+        return cast("types.QueueRedriven", await self._change_jobs("redrive", "redriven", selection(jobs, where)))
+
+    async def cancel(self, *, jobs: Iterable[JobID] = OMITTED, state: JobState = OMITTED, where: str = OMITTED) -> types.QueueJobsChanged:
+        """Cancel up to 1,000 `jobs`, or those that jobs(state, where=where) finds. Unlike in redrive, a selection is required."""
+        if not (body := selection(jobs, where, state)):
+            raise TypeError("pass jobs, state or where: to cancel all unfinished jobs, call purge")
+        return cast("types.QueueJobsChanged", await self._change_jobs("cancel", "changed", body))
+
+    async def deliver_now(
+        self, *, jobs: Iterable[JobID] = OMITTED, state: Literal["delayed", "retrying"] = OMITTED, where: str = OMITTED
+    ) -> types.QueueJobsChanged:
+        """End the delay or backoff of jobs, which are selected as in cancel."""
+        if not (body := selection(jobs, where, state)):
+            raise TypeError('pass jobs, state or where: to deliver all delayed jobs, pass state="delayed"')
+        return cast("types.QueueJobsChanged", await self._change_jobs("deliver-now", "changed", body))
+
+    async def _change_jobs(self, route: str, counter: str, body: dict[str, Any]) -> dict[str, Any]:
+        """Apply a change to all pages of a selection, and add up the responses."""
+        total: dict[str, Any] = {counter: 0}
+        if body.get("jobs") == []:
+            return total
         while True:
-            request = Request("POST", self._path + "/redrive", body=dump_json(body), wait=SCAN_WAIT if "where" in body else 0)
+            request = Request("POST", f"{self._path}/{route}", body=dump_json(body), wait=SCAN_WAIT if body.keys() - {"jobs"} else 0)
             try:
                 page = await self._transport.call(request)
             except ChronikError as error:
-                if total["redriven"]:  # the earlier pages are applied
+                if total[counter]:  # the earlier pages are applied
                     error.outcome = "unknown"
                 raise
-            total["redriven"] += page["redriven"]
+            total[counter] += page[counter]
             if page.get("failed"):
                 total["failed"] = total.get("failed", 0) + page["failed"]
                 total.setdefault("first_failure", page.get("first_failure", ""))
@@ -149,14 +175,16 @@ class AsyncQueue:
         wait: Duration = 0,
         lock: Duration | None = None,
         decode: bool = False,
+        worker_name: str | None = None,
     ) -> list[AsyncJob]:
         """Lock and return up to `limit` jobs, and wait up to `wait` for the first. With `topics`, a missing queue is created.
 
         The request is not repeated after a lost response, whose jobs stay locked for `lock` or the queue's lock_ms.
         """
         lock_ms = millis("lock", lock)
+        request = self._receive_request(topics, limit, seconds("wait", wait), lock_ms, decode, _worker_name(worker_name))
         with self._explaining_absence():
-            page = await self._transport.call(self._receive_request(topics, limit, seconds("wait", wait), lock_ms, decode))
+            page = await self._transport.call(request)
         return [AsyncJob(self._transport, self._path, wire, lock_ms) for wire in page["records"]]
 
     async def work(
@@ -170,11 +198,15 @@ class AsyncQueue:
         decode: bool = False,
         on_error: OnError | None = None,
         stop: runtime.Event | None = None,
+        shutdown_timeout: Duration | None = None,
+        worker_name: str | None = None,
     ) -> None:
         """Call `handler` for each job, and renew the job's lock meanwhile. Delivery is at least once.
 
         If the handler returns, the job is accepted. If it raises Reject, the job is a dead letter. After Release or any
         other exception, it is delivered again. After Postpone it is too, but the delivery does not count.
+        If the queue has result_ttl_ms, the return value is the job's result. If the value is too large or not JSON, the job is
+        accepted without it, and on_error gets the code "result_rejected".
         A permanent error, such as a revoked token or a deleted queue, stops the worker and is raised.
         If the handler has read `job.lock_lost` and returns after the lock was lost, the job is released, because it may be unfinished.
         A job that may have crashed a worker has its last delivery alone, so that it cannot take other jobs with it.
@@ -190,11 +222,16 @@ class AsyncQueue:
             on_error: Gets the handler's exceptions and temporary errors. The default is the client's.
             stop: When it is set, finish the jobs that were received, acknowledge them and return. In the main thread, Client
                 does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
+            shutdown_timeout: How long jobs may run after a stop. Their handlers are then canceled as at `timeout`, and the jobs
+                are delivered again without using a delivery. With this option, no job runs in the caller's thread.
+            worker_name: Names this worker in its jobs and in the queue's activity. The default is HOSTNAME:PID.
         """
         runtime.check_callback("handler", handler)
         on_error = self._transport.listener(on_error)
         whole_number("concurrency", concurrency, 1)
         time_limit = math.inf if timeout is None else seconds("timeout", timeout, positive=True)
+        shutdown_limit = math.inf if shutdown_timeout is None else seconds("shutdown_timeout", shutdown_timeout)
+        name = _worker_name(worker_name)
         transport = self._transport.copy()
         transport.on_error = on_error
         with transport.tracing.detached(), runtime.stop_requests(stop) as stopped, suppress(Interrupted):
@@ -206,12 +243,13 @@ class AsyncQueue:
                 transport,
                 self._path,
                 lambda limit, isolate, first: self._receive_request(
-                    topics if first else None, limit, 0 if first else POLL_WAIT, lock_ms, decode, isolate
+                    topics if first else None, limit, 0 if first else POLL_WAIT, lock_ms, decode, name, isolate
                 ),
                 AsyncHandler(handler, self.name, time_limit, transport.tracing, on_error),
                 concurrency=concurrency,
                 lock_ms=lock_ms,
                 stopped=stopped,
+                shutdown_timeout=shutdown_limit,
             )
             with self._explaining_absence(existed=lambda: worker.has_received):
                 await worker.run()
@@ -235,10 +273,26 @@ class AsyncQueue:
             return _DEFAULT_LOCK_MS
 
     def _receive_request(
-        self, topics: str | Sequence[str] | None, limit: int, wait: float, lock_ms: int | None, decode: bool, isolate: bool = False
+        self,
+        topics: str | Sequence[str] | None,
+        limit: int,
+        wait: float,
+        lock_ms: int | None,
+        decode: bool,
+        worker: str,
+        isolate: bool = False,
     ) -> Request:
         chosen = None if topics is None else names(topics)
         body = fields(
             topics=chosen, limit=limit, wait_ms=millis("wait", wait), lock_ms=lock_ms, value=value_form(decode), isolate=isolate or None
         )
-        return Request("POST", self._path + "/receive", body=body, wait=wait, decoded=decode, trace={})
+        return Request("POST", self._path + "/receive", body=body, headers=[("Log-Worker", worker)], wait=wait, decoded=decode, trace={})
+
+
+def _worker_name(name: str | None) -> str:
+    """Return a name that is valid in a header. A long name keeps its end, which tells the processes of a host apart."""
+    if name is None:
+        name = f"{socket.gethostname()}:{os.getpid()}"
+    if not isinstance(name, str) or not name.strip():
+        raise ValueError(f"worker_name must be text that is not empty, not {name!r}")
+    return re.sub(r"[^ -~]", "_", name.strip())[-_MAX_WORKER_NAME:].strip()

@@ -257,6 +257,10 @@ class Task[T]:
         """Return or raise what the finished function did."""
         return self._task.result()
 
+    def cancel(self) -> None:
+        """Cancel the function without waiting for it."""
+        self._task.cancel()
+
     async def abandon(self) -> None:
         """Cancel the function, and wait until it has cleaned up."""
         # The HTTP library can swallow a cancellation that coincides with one of its own.
@@ -333,7 +337,7 @@ class Runner:
 
     def detach(self) -> Task[None]:
         """Cancel the current call, and return its task without waiting for it."""
-        self._current._task.cancel()
+        self._current.cancel()
         return self._current
 
     def close(self) -> None:

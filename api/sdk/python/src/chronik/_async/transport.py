@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import httpx
 
 from .._config import bearer, header_value
-from .._requests import Request
+from .._requests import Request, fields
 from .._responses import parse, transport_error, unavailable_result
 from .._retry import Interrupted, Retry, Stopped, logger
+from .._times import Duration, seconds
 from ..errors import ChronikError, ClosedError, NetworkError, NotFoundError, RequestTimeoutError
 from . import runtime
 from .watch import CHECK_TIME
@@ -184,6 +185,13 @@ class AsyncTransport:
             if error.outcome != "unknown":
                 raise
             return None
+
+    async def sign(self, expires_in: Duration | None, **scope: object) -> Any:
+        """Return a signed URL that begins with this client's address."""
+        body = fields(**scope, expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)))
+        signed = await self.call(Request("POST", "/v1/signed-urls", body=body, harmless=True))
+        signed["url"] = self.connections.routes.current + signed["path"]
+        return signed
 
     async def items(self, path: str, field: str, query: Mapping[str, object]) -> AsyncIterator[Any]:
         """Yield the items of all pages of a list."""

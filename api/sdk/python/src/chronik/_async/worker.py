@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from .._acks import (
@@ -20,10 +21,11 @@ from .._acks import (
     give_back,
     give_back_unstarted,
     postpone_unsupported,
+    progress_unsupported,
 )
 from .._requests import Request
 from .._retry import Interrupted, Retry, Stopped
-from ..errors import ChronikError, RateLimitError
+from ..errors import ChronikError, InvalidRequestError, RateLimitError
 from . import runtime
 from .job import AsyncJob
 from .transport import TICK, AsyncTransport, report
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
 _ABORT_TIME = 2.0
 _MIN_ACK_TIMEOUT = 5.0
 _MIN_RENEW_TIMEOUT = 1.0
+_PROGRESS_INTERVAL = 0.25
 _OLD_NODE_TIME = 60.0
 """For how many seconds requests omit the fields that a node has rejected."""
 _FIRST_ALONE_WAIT = 60.0
@@ -50,6 +53,7 @@ class AsyncWorker:
 
     Receiving, acknowledging and renewing each have a task, so that none waits behind another's request. The caller is
     one of the runners, so a worker without concurrency or a time limit runs its handler in the caller's thread or task.
+    With a deadline for its shutdown, the caller only supervises, because it must be able to return while handlers hang.
     """
 
     def __init__(
@@ -62,6 +66,7 @@ class AsyncWorker:
         concurrency: int,
         lock_ms: int,
         stopped: Stopped,
+        shutdown_timeout: float,
     ) -> None:
         self._transport = transport
         self._path = queue_path
@@ -70,6 +75,7 @@ class AsyncWorker:
         self._concurrency = concurrency
         self._lock_ms = lock_ms
         self._stop_requested = stopped
+        self._shutdown_timeout = shutdown_timeout
         self._on_error = transport.on_error
         self._state = runtime.Monitor()
         # Idle runners wait apart from the other tasks, so that a job wakes only one. This may be entered inside _state.
@@ -80,12 +86,14 @@ class AsyncWorker:
         self._alone: dict[str, AsyncJob] = {}  # those that wait to run alone
         self._alone_wait = _FIRST_ALONE_WAIT
         self._old_node_until = -math.inf
+        self._no_progress_until = -math.inf
         self._counted_at = -math.inf
         self._single_node = False
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
         self._ack_deadline = math.inf  # set when no handler runs any longer
         self._throttled: set[str] = set()  # the tasks that wait for a quota, which receives must leave to them
         self._stopped = False
+        self._cut_off = False  # The running jobs were given back.
         self._ended = False
         self._failure: BaseException | None = None
         self.has_received = False  # so the queue has existed
@@ -95,8 +103,11 @@ class AsyncWorker:
         others = [self._start("renew", self._renew_locks)]
         try:
             others.append(self._start("receive", self._receive))
-            others.extend(self._start("handler", self._run_jobs) for _ in range(self._concurrency - 1))
-            await self._run_jobs()
+            if self._shutdown_timeout == math.inf:
+                others.extend(self._start("handler", self._run_jobs) for _ in range(self._concurrency - 1))
+                await self._run_jobs()
+            else:
+                await self._supervise()
             for task in others[1:]:
                 await task.join()
             await self._drain(acker, self._transport.retry_for)
@@ -116,6 +127,45 @@ class AsyncWorker:
         await others[0].join(_MIN_RENEW_TIMEOUT)
         if self._failure is not None:
             raise self._failure
+
+    async def _supervise(self) -> None:
+        """Start the runners, and return when they have ended or the shutdown's deadline has passed."""
+        runners: list[runtime.Task[None]] = []
+        deadline = math.inf
+        try:
+            runners.extend(self._start("handler", self._run_jobs) for _ in range(self._concurrency))
+            while runners:
+                if self._stopping() and self._stopped:
+                    deadline = min(deadline, time.monotonic() + self._shutdown_timeout)
+                if time.monotonic() >= deadline:
+                    break
+                if await runners[-1].join(TICK):
+                    runners.pop()
+        except BaseException:
+            self._give_back_running(runners)
+            await self._handler.wait_for_cleanup()
+            raise
+        if count := self._give_back_running(runners):
+            detail = f"{count} of the jobs did not finish within {self._shutdown_timeout:g}s after the stop, and will be delivered again"
+            await report(self._on_error, ChronikError(detail, code="shutdown_timeout"))
+
+    def _give_back_running(self, runners: list[runtime.Task[None]]) -> int:
+        """Cancel the handlers, and return the number of jobs that they leave unfinished."""
+        unfinished = 0
+        with self._state:
+            self._cut_off = True
+            self._stop_runners()
+            for job in list(self._held.values()):
+                job._abandon()
+                # The handler's own acknowledgement may be canceled with it.
+                outcome = job._settling or job._verdict
+                unfinished += outcome is None
+                job._verdict = outcome or give_back(job.receipt)
+                self._finish(job, job._verdict)
+        for task in runners:
+            task.cancel()
+            self._handler.leave_behind(task)
+        return unfinished
 
     async def _drain(self, acker: runtime.Task[None], budget: float, wait: float | None = None) -> None:
         """Send the remaining acknowledgements."""
@@ -150,14 +200,15 @@ class AsyncWorker:
 
     def _fail(self, error: BaseException) -> None:
         with self._state:
-            if not self._ended:  # afterward, the error is the cancellation of a task
+            canceled = self._ended or (self._cut_off and isinstance(error, runtime.INTERRUPTIONS))  # The worker has canceled the task.
+            if not canceled:
                 self._failure = self._failure or error
             self._state.notify_all()
 
     def _stopping(self) -> bool:
         if self._stop_requested():  # remembered, because the application may clear its event before every task has seen it
             self._stopped = True
-        return self._stopped or self._failure is not None
+        return self._stopped or self._cut_off or self._failure is not None
 
     def _is_throttled(self) -> bool:
         return bool(self._throttled)
@@ -201,7 +252,10 @@ class AsyncWorker:
                 raise
             return []
         self.has_received = True
-        return [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
+        jobs = [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
+        for job in jobs:
+            job._has_worker = True
+        return jobs
 
     def _note_old_node(self, error: ChronikError) -> bool:
         """Report whether a node has rejected newer fields, and if so, omit them for a while."""
@@ -274,7 +328,7 @@ class AsyncWorker:
                 with self._arrivals:
                     await self._arrivals.wait_for(lambda: self._ready or not self._receiving)
                     # A job that was received has a slot, and runs even after a stop.
-                    if self._failure is not None or not self._ready:
+                    if self._failure is not None or self._cut_off or not self._ready:
                         return
                     job = self._ready.popleft()
                 try:
@@ -297,19 +351,29 @@ class AsyncWorker:
     async def _send_acks(self) -> None:
         retry = Retry(longest=1.0)
         timeout = max(self._lock_ms / 3000, _MIN_ACK_TIMEOUT)
+        limit = MAX_RECEIPTS
         while True:
             with self._state:
                 await self._state.wait_for(lambda: self._acks or self._ack_deadline < math.inf)
                 if not self._acks or self._ended:
                     return
                 old = time.monotonic() < self._old_node_until
-                request, sent = ack_request(self._path, map(Ack.for_old_node, self._acks) if old else self._acks, timeout)
+                acks = islice(self._acks, limit)
+                request, sent = ack_request(self._path, map(Ack.for_old_node, acks) if old else acks, timeout)
             try:
                 errors = await self._attempt("ack", request, sent)
             except ChronikError as rejection:
-                if old or not self._note_old_node(rejection):
+                if not old and self._note_old_node(rejection):
+                    continue
+                if not isinstance(rejection, InvalidRequestError) or not any(ack.value for ack in sent):
                     raise
+                # A proxy may allow only small bodies. Smaller requests keep every result that it lets through.
+                limit = max(len(sent) // 2, 1)
+                if len(sent) == 1:
+                    with self._state:
+                        self._acks[0] = sent[0].without_result(rejection)
                 continue
+            limit = min(2 * limit, MAX_RECEIPTS)
             with self._state:
                 wanted = [self._acks.popleft() for _ in sent]
                 again = [ack for ack in wanted if ack.receipt in errors and errors[ack.receipt].retryable]
@@ -331,16 +395,18 @@ class AsyncWorker:
         # Each job is renewed after a third of its lock, which leaves time for several attempts.
         interval = min(self._lock_ms / 12_000, 1.0)
         timeout = max(self._lock_ms / 4000, _MIN_RENEW_TIMEOUT)
-        pause = interval
+        pause = tick = min(interval, _PROGRESS_INTERVAL)
         while True:
             with self._state:
                 if await self._state.wait_for(lambda: self._ended, pause):
                     return
-                now, pause = time.monotonic(), interval
+                now, pause = time.monotonic(), tick
+                with_progress = now >= self._no_progress_until
                 due = {
                     receipt: job
                     for receipt, job in self._held.items()
-                    if not job._settled and not job._lost and now >= job._locked_at + job._lock_seconds / 3
+                    if not job._settled and not job._lost
+                    if now >= job._locked_at + job._lock_seconds / 3 or (with_progress and job._progress != job._sent_progress)
                 }
                 slow = any(now >= job._locked_at + _COUNT_AFTER for job in self._held.values())
             if not due:
@@ -348,18 +414,28 @@ class AsyncWorker:
                 if slow:
                     await self._count_nodes()
             while due:
-                request, sent = ack_request(self._path, (Ack("renew", job.receipt, None, job._lock_ms) for job in due.values()), timeout)
+                acks = (
+                    Ack("renew", job.receipt, None, job._lock_ms, value=job._progress if with_progress else None) for job in due.values()
+                )
+                request, sent = ack_request(self._path, acks, timeout)
                 now = time.monotonic()
-                errors = await self._attempt("renew", request, sent)
+                try:
+                    errors = await self._attempt("renew", request, sent)
+                except ChronikError as rejection:
+                    if not from_old_node(rejection) or not any(ack.value for ack in sent):
+                        raise
+                    with_progress, self._no_progress_until = False, now + _OLD_NODE_TIME
+                    await report(self._on_error, progress_unsupported())
+                    continue
                 for ack in sent:
                     job = due.pop(ack.receipt)
                     if error := errors.get(ack.receipt):
                         job._note(error)
                         if self._single_node and _is_restarting(error) and not job._is_late():
                             job._kept_until = now + _RESTART_LOCK
-                        pause = max(pause, error.retry_after or 0)
+                        pause = max(pause, interval, error.retry_after or 0)
                     elif job._lock_ms == ack.millis:
-                        job._locked_at = now
+                        job._locked_at, job._sent_progress = now, ack.value
                     else:  # this may have overwritten the handler's own renewal, so repeat that one
                         job._locked_at = now - job._lock_seconds / 3
 
@@ -375,7 +451,7 @@ class AsyncWorker:
     async def _attempt(self, task: str, request: Request, sent: list[Ack]) -> dict[str, ChronikError]:
         """Send acknowledgements once, and return their errors by receipt. Raise an error that no later request can avoid."""
         try:
-            errors = ack_errors(await self._transport.attempt(request))
+            errors = ack_errors(await self._transport.attempt(request), sent)
         except ChronikError as error:
             if not error.retryable:
                 raise
@@ -384,13 +460,14 @@ class AsyncWorker:
             self._throttled.add(task)
         else:
             self._throttled.discard(task)
-        by_code = {}
+        distinct = {}
         for ack in sent:
             job = self._held.get(ack.receipt)
             # A renewal that crosses the job's acknowledgement is expected to fail.
             if ack.receipt in errors and (ack.action != "renew" or (job is not None and not job._settled)):
-                by_code[errors[ack.receipt].code] = errors[ack.receipt]
-        for failure in by_code.values():
+                code = errors[ack.receipt].code
+                distinct[ack.receipt if code == "result_rejected" else code] = errors[ack.receipt]
+        for failure in distinct.values():
             await report(self._on_error, failure)
         return errors
 

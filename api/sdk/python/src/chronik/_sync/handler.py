@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _MAX_ABANDONED = 100
 _EXECUTOR_WAIT = 60.0
 _CLEANUP_TIME = 1.0
-"""The seconds after its time limit in which a handler can end without counting as abandoned."""
+"""The seconds after its time limit or a shutdown's deadline in which a handler can end without counting as abandoned."""
 
 
 class Handler:
@@ -58,10 +58,13 @@ class Handler:
                 raise result
             if isinstance(result, (Reject, Release)):
                 logger.warning("a handler that returns %s accepts its job: raise it instead", type(result).__name__)
-            job._decide(job._ack_after_return())
+            job._decide(job._verdict or job._ack_after_return(result))
         except Overrun as overrun:
+            if job._abandoned:  # The deadline of a shutdown came first.
+                runner.detach()
+                return
             job._abandon()
-            self._abandoned[runner.detach()] = time.monotonic() + _CLEANUP_TIME
+            self.leave_behind(runner.detach())
             if self._executor_is_free():
                 self._executor_is_free, self._executor_deadline = runtime.probe_executor(), time.monotonic() + limit + _EXECUTOR_WAIT
             failure = JobTimeoutError(f"the handler exceeded its time limit of {limit:g}s", traceback=overrun.traceback)
@@ -78,12 +81,16 @@ class Handler:
             job._decide(ack_for(job.receipt, error))
             if not isinstance(error, Exception):
                 raise
-            if not isinstance(error, (Reject, Release)):
+            if not isinstance(error, (Reject, Release)) and not job._abandoned:
                 report(self._on_error, error)
         finally:
             if operation is not None and job._verdict is not None:
                 _describe(operation, job._verdict, failure)
             failure = None  # its traceback refers to this frame
+
+    def leave_behind(self, task: runtime.Task[None]) -> None:
+        """Note a task whose handler was told to give up."""
+        self._abandoned[task] = time.monotonic() + _CLEANUP_TIME
 
     def check_abandoned(self) -> None:
         """Raise an error if so many handlers hang that only a new process can free their resources."""

@@ -5,13 +5,28 @@ from __future__ import annotations
 
 import math
 import time
+from dataclasses import replace
 from typing import Any
 
-from .._acks import Ack, ack_errors, ack_request, from_old_node, lock_expired, postpone_unsupported
+from .._acks import (
+    MAX_PROGRESS_BYTES,
+    Ack,
+    ack_errors,
+    ack_request,
+    encode_document,
+    from_old_node,
+    lock_expired,
+    postpone_unsupported,
+    progress_unsupported,
+    result_rejected,
+    summary,
+)
+from .._jobs import NO_RESULTS
 from .._records import Record, record_fields
 from .._retry import Retry
 from .._times import Duration, millis
-from ..errors import ChronikError, Postpone
+from ..errors import ChronikError, InvalidRequestError, Postpone
+from . import runtime
 from .transport import Transport, report
 
 
@@ -31,6 +46,11 @@ class Job(Record):
         self._queue_path = queue_path
         self._timeout: float = wire.get("timeout_ms", math.inf) / 1000
         self._alone: bool = wire.get("alone", False)
+        self._max_result_bytes: int | None = wire.get("max_result_bytes")
+        self._has_worker = False
+        self._progress: bytes | None = None
+        self._sent_progress: bytes | None = None
+        self._settling: Ack | None = None  # the handler's own acknowledgement, while it is in flight
         self._verdict: Ack | None = None
         self._abandoned = False
         self._settled = False
@@ -67,19 +87,56 @@ class Job(Record):
         """Tell a handler that may still run to give up, and ignore what it does with the job from now on."""
         self._abandoned = self._lost = True
 
-    def _ack_after_return(self) -> Ack:
+    def _ack_after_return(self, result: object) -> Ack:
         """Return the acknowledgement for a handler that has returned. The server would apply a late accept."""
         if self._watched and self._check_lost():
             return Ack("release", self.receipt, "the lock was lost", 0)
-        return Ack("accept", self.receipt)
+        return self._accept_with(result)
+
+    def _accept_with(self, result: object) -> Ack:
+        """Return an accept, whatever is wrong with the result, because finished work must not run again."""
+        if result is None or self._max_result_bytes is None:
+            return Ack("accept", self.receipt)
+        try:
+            value = encode_document("the result", result, self._transport.encode, self._max_result_bytes)
+        except Exception as error:
+            return Ack("accept", self.receipt, summary(error), job=self._name)
+        return Ack("accept", self.receipt, value=value, job=self._name)
+
+    @property
+    def _name(self) -> str:
+        return f"{self.topic}/{self.partition}/{self.offset}"
 
     @property
     def _lock_seconds(self) -> float:
         return math.inf if self._lock_ms is None else self._lock_ms / 1000
 
-    def accept(self) -> None:
-        """Mark the job as done."""
-        self._send(Ack("accept", self.receipt))
+    def accept(self, result: object = None) -> None:
+        """Mark the job as done, with any JSON value as its result.
+
+        If the queue cannot keep the result, the job is accepted anyway, and ChronikError has the code "result_rejected".
+        """
+        ack = self._accept_with(result)
+        try:
+            self._send(ack)
+        except InvalidRequestError as rejection:
+            if not ack.value:
+                raise
+            self._send(ack.without_result(rejection))
+        if result is not None and self._max_result_bytes is None:
+            raise result_rejected(self._name, NO_RESULTS)
+
+    def progress(self, value: object) -> None:
+        """Show a JSON value of up to 1 KiB as the job's progress, or raise TypeError or ValueError.
+
+        In Queue.work, this returns at once, and the worker sends the latest value up to four times a second.
+        After Queue.receive, this renews the lock. Each later renewal repeats the value.
+        """
+        self._progress = encode_document("the progress", value, self._transport.encode, MAX_PROGRESS_BYTES)
+        if self._has_worker:
+            runtime.checkpoint()  # A handler that only computes would otherwise keep the worker from sending.
+        else:
+            self.renew()
 
     def release(self, *, delay: Duration | None = None, reason: str | None = None) -> None:
         """Have the job delivered again after `delay`, or after the queue's backoff."""
@@ -103,24 +160,46 @@ class Job(Record):
     def renew(self, lock: Duration | None = None) -> None:
         """Keep the job for `lock` from now, by default for as long as before."""
         lock_ms, sent = self._lock_ms if lock is None else millis("lock", lock), time.monotonic()
-        self._send(Ack("renew", self.receipt, None, lock_ms))
+        ack = Ack("renew", self.receipt, None, lock_ms, value=self._progress)
+        try:
+            self._send(ack)
+        except ChronikError as error:
+            if not ack.value or not from_old_node(error):
+                raise
+            self._send(replace(ack, value=None))
+            report(self._transport.on_error, progress_unsupported())
         self._lock_ms, self._locked_at = lock_ms, sent
 
     def _send(self, ack: Ack) -> None:
         if self._abandoned:  # the server would apply a late accept
             raise lock_expired()
-        request, _ = ack_request(self._queue_path, [ack])
+        if ack.action == "renew":
+            self._deliver(ack)
+            return
+        self._settling = ack
+        try:
+            rejection = self._deliver(ack)
+            self._settled = True
+            self._decide(ack)
+        finally:
+            self._settling = None
+        if rejection:
+            raise rejection
+
+    def _deliver(self, ack: Ack) -> ChronikError | None:
+        """Return when an acknowledgement is applied, with the rejection of its result if there is one."""
+        request, sent = ack_request(self._queue_path, [ack])
         retry = Retry(self._transport.retry_for)
-        while error := ack_errors(self._transport.call(request, retry)).get(self.receipt):
+        while error := ack_errors(self._transport.call(request, retry), sent).get(self.receipt):
+            if error.code == "result_rejected":
+                return error
             if retry.unknown and error.code == "lock_expired" and ack.action in ("release", "postpone", "reject"):
                 if ack.action != "reject":  # the job comes back whether or not the first attempt was applied
                     break
                 self._settled = True
             self._note(error)
             self._transport.pause(retry.pause_after(error))
-        if ack.action != "renew":
-            self._settled = True
-            self._decide(ack)
+        return None
 
     def _note(self, error: ChronikError) -> None:
         self._lost = self._lost or (error.code == "lock_expired" and not self._settled)

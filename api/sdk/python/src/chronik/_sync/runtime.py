@@ -267,6 +267,9 @@ class Task[T]:
         """Return or raise what the finished function did."""
         return self._outcome.result()
 
+    def cancel(self) -> None:
+        """Do nothing, because a thread cannot be canceled."""
+
     def abandon(self) -> None:
         """Do nothing: a thread cannot be canceled. Its request ends with the timeout, or when the client is closed."""
 

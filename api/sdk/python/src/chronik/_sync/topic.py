@@ -321,7 +321,8 @@ class Topic:
             warnings.warn("sign(key=None) allows the records of every key: use topic.key(key).sign(), or omit key", stacklevel=2)
         elif key is not OMITTED and not isinstance(key, str):
             raise TypeError(f"key must be a str, not {type(key).__name__}")
-        body = fields(
+        signed = self._transport.sign(
+            expires_in,
             topic=self.name,
             operation=operation,
             partition=partition,
@@ -331,11 +332,8 @@ class Topic:
             success_status=success_status,
             where=where,
             schema=None if schema is None else str(schema),
-            expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)),
         )
-        signed = cast("types.SignedURL", self._transport.call(Request("POST", "/v1/signed-urls", body=body, harmless=True)))
-        signed["url"] = self._transport.connections.routes.current + signed["path"]
-        return signed
+        return cast("types.SignedURL", signed)
 
     def _records_path(self, partition: int) -> str:
         return f"{self._path}/partitions/{whole_number('partition', partition)}/records"
