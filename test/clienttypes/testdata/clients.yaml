@@ -146,7 +146,7 @@ go:
 
 python:
   passed: >-
-    Erasure Group GroupLag GroupOffsets GroupSummary Missed OffsetsReset Partition Problem Queue QueueSettings QueuePurged
+    Erasure Group GroupLag GroupOffsets GroupSummary Missed OffsetsReset Partition Problem Queue QueueActivity QueueSettings QueuePurged
     RegistryCompatibility
     RegistryError RegistryReference RegistrySchema Schedule ScheduleRun ScheduleSettings SignedURL Topic Transaction
     TransactionCommit TransactionResult WebhookAttempt
@@ -171,13 +171,16 @@ python:
     QueueDeadLetters: _async/jobs.py _async/transport.py
     QueueJob: _jobs.py
     QueueJobID: _jobs.py
+    QueueJobList: _async/jobs.py _async/transport.py
+    QueueJobSelection: _jobs.py _async/queue.py
+    QueueJobsChanged: _async/queue.py
     QueueList: _async/client.py _async/transport.py
     QueuePage: _async/queue.py _async/worker.py
     QueuePostpone: _acks.py _async/job.py
     QueuePurge: _async/queue.py
     QueueReceive: _async/queue.py
     QueueRecord: _records.py _decoded.py _async/job.py _async/worker.py
-    QueueRedrive: _async/queue.py
+    QueueRedrive: _jobs.py _async/queue.py
     QueueRedriven: _async/queue.py
     QueueReject: _acks.py _async/job.py
     QueueRelease: _acks.py _async/job.py
@@ -189,7 +192,7 @@ python:
     RegistrySchemaRequest: _async/schemas.py
     ScheduleList: _async/client.py _async/transport.py
     Search: _reads.py
-    SignedURLSpec: _async/topic.py
+    SignedURLSpec: _async/topic.py _async/jobs.py _async/transport.py
     TopicList: _async/client.py _async/transport.py
     TopicPage: _reads.py
     TopicPatch: _async/topic.py
@@ -231,6 +234,9 @@ python:
         GroupPoll.min_bytes OffsetReset.metadata,mirrored QueueReceive.max_bytes RegistryConfigUpdate.normalize
         RegistrySchemaRequest.guid,metadata,ruleSet TopicPatch.validate_only TopicSettings.validate_only
         AddPartitions.validate_only TopicSpec.validate_only
+    - &results
+      reason: The client sends results in the field "accept".
+      names: QueueAck.accept_results QueueReceive.accept_results
     - reason: The transport logs the warnings of every response to a change.
       names: QueuePage.warnings
     - reason: The client has no option for these, so the node's default applies.
@@ -243,8 +249,6 @@ python:
       names: GroupRecord.json QueueRecord.json Record.json
     - reason: The client sends acknowledgments in requests of their own.
       names: QueueReceive.accept,postpone,reject,release,renew
-    - reason: A DeadLetter is always dead, so it is neither due nor locked. JobHandle.describe returns the whole job.
-      names: QueueJob.detail,due_at,locked_until,state
     - reason: The cursor has the position.
       names: RecordPage.log_start_offset
     - reason: register returns the id, and get returns the rest.
@@ -254,7 +258,7 @@ python:
 
 typescript:
   passed: >-
-    Erasure Group GroupLag GroupOffsets GroupSummary OffsetsReset Partition Problem Queue QueueJob QueueSettings QueuePurged
+    Erasure Group GroupLag GroupOffsets GroupSummary OffsetsReset Partition Problem Queue QueueActivity QueueJob QueueSettings QueuePurged
     RegistryCompatibility RegistryError RegistryReference RegistrySchema Schedule ScheduleRun ScheduleSettings SignedURL Topic
     Transaction TransactionCommit TransactionResult WebhookAttempt
   copied:
@@ -278,6 +282,9 @@ typescript:
     QueueAckResults: acknowledger.ts
     QueueDeadLetters: jobs.ts transport.ts
     QueueJobID: jobs.ts
+    QueueJobList: jobs.ts transport.ts
+    QueueJobSelection: queue.ts
+    QueueJobsChanged: queue.ts
     QueueList: client.ts transport.ts
     QueuePage: worker.ts
     QueuePostpone: acknowledger.ts job.ts
@@ -296,7 +303,7 @@ typescript:
     RegistrySchemaRequest: schemas.ts
     ScheduleList: client.ts transport.ts
     Search: iterator.ts
-    SignedURLSpec: sign.ts
+    SignedURLSpec: sign.ts jobs.ts
     TopicList: client.ts transport.ts
     TopicPage: read.ts
     TopicPatch: topic.ts
@@ -315,6 +322,7 @@ typescript:
     - *throttled
     - *keys
     - *options
+    - *results
     - reason: A record has its key as it is stored. Only the value is decoded.
       names: GroupRecord.key_json QueueRecord.key_json Record.key_json
     - reason: The client encodes every key itself, and sends the bytes.

@@ -1,4 +1,6 @@
-import { ChronikError, ConflictError, InvalidRequestError, problemError, RateLimitError, withOutcome } from "./errors.js";
+import { ChronikError, ConflictError, type ErrorCode, hasCode, InvalidRequestError, problemError, RateLimitError, withOutcome } from "./errors.js";
+import { Fallback } from "./fallback.js";
+import { stringifyJson } from "./json.js";
 import { invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
 
@@ -11,6 +13,9 @@ export interface Acknowledgement {
   lock_ms?: number;
   traceback?: string;
   start?: boolean;
+  /** The JSON of an accept's result, or of a renewal's progress. */
+  value?: string;
+  result_error?: string;
 }
 
 interface Pending {
@@ -21,7 +26,7 @@ interface Pending {
 
 // The order of the results in a response.
 const kinds = ["accept", "release", "reject", "renew", "postpone"] as const;
-// The server accepts 1,000 receipts in 1 MiB. The second limit is in characters, which have up to three bytes.
+// The server accepts 1,000 receipts, and many proxies 1 MiB. The second limit is in characters, which have up to three bytes.
 const maxReceipts = 1000;
 const maxCharacters = 256 << 10;
 // More than one, so that a partition without a leader does not hold up the others.
@@ -34,6 +39,7 @@ export class Acknowledger {
   readonly #options: RetryOptions;
   readonly #waiting: Pending[] = [];
   readonly #onAdmitted: (() => void) | undefined;
+  readonly #progress = new Fallback();
   #requests = 0;
   #throttled = 0;
 
@@ -50,7 +56,7 @@ export class Acknowledger {
     return this.#throttled > 0;
   }
 
-  /** Resolves when the acknowledgement is applied. Rejects with `lock_expired` if the job is no longer held. */
+  /** Resolves when the acknowledgement is applied. Rejects with `lock_expired` if the job is no longer held, or with `result_rejected`. */
   send(ack: Acknowledgement): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#waiting.push({ ack, resolve, reject }) === 1 && this.#requests < maxRequests && !this.throttled) void this.#drain();
@@ -67,7 +73,7 @@ export class Acknowledger {
   /** Removes as many waiting acknowledgements as fit into a request. */
   #take(): Pending[] {
     let room = maxCharacters;
-    const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify(ack).length) < 0);
+    const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify({ ...ack, value: undefined }).length + (ack.value?.length ?? 0)) < 0);
     return this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1));
   }
 
@@ -110,13 +116,37 @@ export class Acknowledger {
   }
 
   /** Returns the error of each acknowledgement, if it has one. */
-  #apply(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
+  async #apply(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
+    try {
+      return await (acks.some(hasProgress) ? this.#applyProgress(acks) : this.#applyOutcomes(acks));
+    } catch (error) {
+      if (!(error instanceof InvalidRequestError) || !acks.some(hasResult)) throw error;
+      // A proxy may allow only small bodies. Smaller requests keep every result that it lets through.
+      const half = acks.length >> 1;
+      if (half > 0) return [...(await this.#apply(acks.slice(0, half))), ...(await this.#apply(acks.slice(half)))];
+      return this.#request(acks.map((ack) => ({ ...ack, value: undefined, result_error: `the request with the result was rejected: ${error.message}` })));
+    }
+  }
+
+  /** Renewals have their own requests. A node that rejects their progress must still renew the locks. */
+  #applyProgress(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
+    const current = (): Promise<(ChronikError | undefined)[]> => this.#request(acks).catch((error: unknown) => {
+      if (hasCode(error, "unknown_field")) this.#report("progress_unsupported", "a node is too old to store the progress of jobs; upgrade all nodes");
+      throw error;
+    });
+    return this.#progress.send(current, () => this.#request(acks.map((ack) => ({ ...ack, value: undefined }))));
+  }
+
+  #report(code: ErrorCode, detail: string): void {
+    (this.#options.onRetry ?? this.#transport.reporter())(new ChronikError({ code, detail }));
+  }
+
+  #applyOutcomes(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
     if (!acks.some(({ kind, traceback }) => kind === "postpone" || traceback)) return this.#request(acks);
     return this.#transport.fallback.send(() => this.#request(acks), async () => {
       const errors = await this.#request(acks.map((ack) => (ack.kind === "postpone" ? { ...ack, kind: "release", reason: "postponed" } : { ...ack, traceback: undefined })));
       const detail = "a node is too old to postpone a job, so it was released with the delay, which counts as a delivery; upgrade all nodes";
-      const report = this.#options.onRetry ?? this.#transport.reporter();
-      if (acks.some(({ kind }, i) => kind === "postpone" && !errors[i])) report(new ChronikError({ code: "postpone_unsupported", detail }));
+      if (acks.some(({ kind }, i) => kind === "postpone" && !errors[i])) this.#report("postpone_unsupported", detail);
       return errors;
     });
   }
@@ -124,9 +154,10 @@ export class Acknowledger {
   async #request(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
     const errors = new Map<Acknowledgement, ChronikError>();
     for (let open = kinds.flatMap((kind) => acks.filter((ack) => ack.kind === kind)); open.length > 0; ) {
-      const json: Partial<Record<Acknowledgement["kind"], unknown[]>> = {};
-      for (const ack of open) (json[ack.kind] ??= []).push(ack.kind === "accept" ? ack.receipt : { ...ack, kind: undefined });
-      const call = { method: "POST", path: this.#path, json, background: true };
+      const lists: Partial<Record<Acknowledgement["kind"], string[]>> = {};
+      for (const ack of open) (lists[ack.kind] ??= []).push(encode(ack));
+      const fields = Object.entries(lists).map(([kind, items]) => `"${kind}":[${items.join()}]`);
+      const call = { method: "POST", path: this.#path, headers: { "content-type": "application/json" }, body: `{${fields.join()}}`, background: true };
       try {
         const { body, server } = await this.#transport.attempt<Wire["QueueAckResults"]>(call, this.#options);
         if (body.results?.length !== open.length) throw invalidResponse(call, server);
@@ -137,7 +168,7 @@ export class Acknowledger {
         if (!(error instanceof InvalidRequestError) || error.code === "unknown_field") throw error;
         const [, kind, index] = /^(\w+)\[(\d+)\]/.exec(error.problem?.field ?? "") ?? [];
         const invalid = open.filter((ack) => ack.kind === kind)[Number(index)];
-        if (!invalid) throw error;
+        if (!invalid || hasResult(invalid)) throw error;
         errors.set(invalid, error);
         open = open.filter((ack) => ack !== invalid);
       }
@@ -146,8 +177,23 @@ export class Acknowledger {
   }
 }
 
-function errorOf({ status, error }: Wire["QueueAckResult"]): ChronikError | undefined {
+function hasResult({ kind, value }: Acknowledgement): boolean {
+  return kind === "accept" && value !== undefined;
+}
+
+function hasProgress({ kind, value }: Acknowledgement): boolean {
+  return kind === "renew" && value !== undefined;
+}
+
+function encode(ack: Acknowledgement): string {
+  if (ack.kind === "accept" && ack.value === undefined && ack.result_error === undefined) return JSON.stringify(ack.receipt);
+  const text = stringifyJson({ ...ack, kind: undefined, value: undefined });
+  return ack.value === undefined ? text : `${text.slice(0, -1)},"${ack.kind === "accept" ? "result" : "progress"}":${ack.value}}`;
+}
+
+function errorOf({ status, error, result_error }: Wire["QueueAckResult"]): ChronikError | undefined {
   if (status === "ok") return undefined;
+  if (status === "result_rejected") return new ChronikError({ code: status, detail: result_error ?? "" });
   return error ? problemError(error) : lockExpired();
 }
 

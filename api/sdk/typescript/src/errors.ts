@@ -9,6 +9,7 @@ export type ErrorCode =
   | Wire["ErrorCode"]
   | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed" | "producer_failed" | "callback_failed"
   | "job_timeout" | "handlers_abandoned" | "job_not_started" | "postpone_unsupported" | "lease_lost" | "history_truncated"
+  | "result_rejected" | "progress_unsupported" | "shutdown_timeout" | "job_dead" | "job_canceled" | "job_skipped" | "result_unavailable" | "result_timeout"
   | (string & {});
 
 /** The fields of a {@link ChronikError}. */
@@ -95,6 +96,43 @@ export class StreamClosedError extends ConflictError {
 /** Another client may acquire a lease, or already has. The code is `lease_lost`. */
 export class LeaseLostError extends ChronikError {
   override name = "LeaseLostError";
+}
+
+/** {@link JobHandle.result} has no value to return. */
+export class JobResultError extends ChronikError {
+  override name = "JobResultError";
+  /** The job's last known state. It is undefined if no node has responded. */
+  readonly job: Wire["QueueJob"] | undefined;
+
+  constructor(fields: ErrorFields & { job?: Wire["QueueJob"] | undefined }) {
+    super(fields);
+    this.job = fields.job;
+  }
+}
+
+/** The job was rejected, or has failed in all of its deliveries. The code is `job_dead`. */
+export class JobDeadError extends JobResultError {
+  override name = "JobDeadError";
+}
+
+/** The job was canceled or purged. The code is `job_canceled`. */
+export class JobCanceledError extends JobResultError {
+  override name = "JobCanceledError";
+}
+
+/** The queue has skipped the job, for example for a later job with its key. The code is `job_skipped`. */
+export class JobSkippedError extends JobResultError {
+  override name = "JobSkippedError";
+}
+
+/** The job has ended, but its result was not kept or has expired. The code is `result_unavailable`. */
+export class ResultUnavailableError extends JobResultError {
+  override name = "ResultUnavailableError";
+}
+
+/** The job has not ended in time, and may still run. The code is `result_timeout`. */
+export class ResultTimeoutError extends JobResultError {
+  override name = "ResultTimeoutError";
 }
 
 /** Status 412: a condition such as `ifOffset` or `expectKeyOffset` did not hold. */

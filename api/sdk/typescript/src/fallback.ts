@@ -2,7 +2,7 @@ import { hasCode } from "./errors.js";
 
 const probeAfterMs = 60_000;
 
-/** Keeps workers running with nodes of version 0.4.0, which reject `isolate`, `postpone` and `traceback`. */
+/** Keeps workers running with older nodes. Version 0.4.0 rejects `isolate`, `postpone` and `traceback`, and 0.5.0 rejects `progress`. */
 export class Fallback {
   #probeAt = 0;
 

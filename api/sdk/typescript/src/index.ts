@@ -5,15 +5,15 @@ export type { Binary, Bytes } from "./bytes.js";
 export { Client, type ListOptions, type RequestOptions } from "./client.js";
 export type { ConsumeOptions, GroupBatch } from "./consumer.js";
 export {
-  AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, LeaseLostError, NetworkError,
-  NotFoundError, type Outcome, PermissionDeniedError, PreconditionFailedError, RateLimitError, RequestTimeoutError, StreamClosedError,
-  UnavailableError, WebhookVerificationError,
+  AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, JobCanceledError, JobDeadError,
+  JobResultError, JobSkippedError, LeaseLostError, NetworkError, NotFoundError, type Outcome, PermissionDeniedError, PreconditionFailedError,
+  RateLimitError, RequestTimeoutError, ResultTimeoutError, ResultUnavailableError, StreamClosedError, UnavailableError, WebhookVerificationError,
 } from "./errors.js";
 export { followSigned, type FollowSignedOptions, type SignedURLSource } from "./follower.js";
 export type { Group, ResetOptions } from "./group.js";
 export type { Page, RecordIterator } from "./iterator.js";
 export { type FailureOptions, type Job, Postpone, Reject, Release } from "./job.js";
-export type { AttemptOptions, DeadLetter, DeadLetterOptions, DeadLetters, JobHandle, JobID } from "./jobs.js";
+export type { AttemptOptions, DeadLetter, DeadLetterOptions, DeadLetters, JobHandle, JobID, JobList, JobListOptions, JobState, ListedJob } from "./jobs.js";
 export type { Int64 } from "./json.js";
 export type { EraseOptions, Key } from "./key.js";
 export type { DeleteKeyOptions, GetOptions, Keys, ListKeysOptions, PutOptions, UpdateOptions } from "./keys.js";
@@ -21,7 +21,7 @@ export type { Lease, LeaseOptions } from "./lease.js";
 export type { Message, MessageOptions, RecordHeaders } from "./message.js";
 export type { CallOptions, ClientOptions, ErrorListener } from "./options.js";
 export type { Delivery, Producer, ProducerOptions } from "./producer.js";
-export type { Queue, ReceiveOptions, RedriveOptions } from "./queue.js";
+export type { JobSelection, Queue, ReceiveOptions, RedriveOptions } from "./queue.js";
 export type { DecodeOptions, FollowOptions, ReadOptions } from "./read.js";
 export type { ChronikRecord, WriteResult } from "./record.js";
 export type { Fetch } from "./runtime.js";

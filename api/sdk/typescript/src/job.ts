@@ -1,11 +1,13 @@
 import type { Acknowledgement } from "./acknowledger.js";
 import { lenientText, utf8 } from "./bytes.js";
-import { type ChronikError, hasCode } from "./errors.js";
+import { ChronikError, hasCode } from "./errors.js";
+import { jobName, noResults } from "./jobs.js";
+import { encodeDocument } from "./json.js";
 import * as known from "./known.js";
 import type { CallOptions } from "./options.js";
 import { ChronikRecord } from "./record.js";
 import { atLeast, wholeMs } from "./time.js";
-import { shorten } from "./traceback.js";
+import { describe, shorten } from "./traceback.js";
 import type { ProcessOutcome } from "./tracing.js";
 import { Warnings } from "./warnings.js";
 import type { Wire } from "./wire.js";
@@ -85,6 +87,7 @@ type Send = (ack: Acknowledgement, options: CallOptions | undefined) => Promise<
 // The server keeps no more of a reason.
 const maxReasonLength = 1024;
 const maxPostponeMs = 604_800_000;
+const maxProgressBytes = 1024;
 
 function clip(reason: string | undefined): string | undefined {
   // Encoding replaces lone surrogates, such as one that the cut leaves.
@@ -100,10 +103,13 @@ export class Job extends ChronikRecord {
   readonly #send: Send;
   readonly #lockMs: number | undefined;
   readonly #warnings: Warnings;
+  readonly #maxResultBytes: number | undefined;
+  #progress: string | undefined;
+  #onProgress: (() => void) | undefined;
   #settlement: Promise<void> | undefined;
   #watched = false;
   #verdict: Verdict | undefined;
-  #timeout: ChronikError | undefined;
+  #interruption: ChronikError | undefined;
 
   /** @internal */
   constructor(wire: Wire["QueueRecord"], lockMs: number | undefined, warnings: Warnings, send: Send) {
@@ -113,22 +119,35 @@ export class Job extends ChronikRecord {
     this.#warnings = warnings;
     this.#send = send;
     this.#lockMs = lockMs;
+    this.#maxResultBytes = wire.max_result_bytes;
   }
 
   /**
-   * Aborted at the job's time limit, and when the lock is lost: the job was canceled, or another worker may get it. If a
-   * handler has used the signal and returns after that, the job is not accepted. Only `work` watches the time: after
-   * `receive`, it takes a failed `renew` or settlement to abort the signal.
+   * Aborted at the job's time limit, at the deadline of a shutdown, and when the lock is lost: the job was canceled, or another
+   * worker may get it. If a handler has used the signal and returns after that, the job is not accepted. Only `work` watches the
+   * time: after `receive`, it takes a failed `renew` or settlement to abort the signal.
    */
   get signal(): AbortSignal {
     this.#watched = true;
     return this.#lock.signal;
   }
 
-  /** Marks the job as done. */
-  accept(options?: CallOptions): Promise<void> {
-    this.#warnings.check("job.accept", options, known.call);
-    return this.#settle({ kind: "accept" }, options);
+  /** Marks the job as done, with any JSON value as its `result`. If the queue cannot keep that, the job is accepted anyway, and this throws `result_rejected`. */
+  accept(options?: CallOptions & { result?: unknown }): Promise<void> {
+    this.#warnings.check("job.accept", options, ["result", ...known.call]);
+    const result = options?.result ?? undefined;
+    const accepted = this.#settle(this.acceptance(result), options);
+    return result === undefined || this.#maxResultBytes !== undefined ? accepted : accepted.then(() => Promise.reject(this.#resultRejected(noResults)));
+  }
+
+  /**
+   * Shows a JSON value of up to 1 KiB as the job's progress, or throws synchronously. In `work`, it resolves at once, and the worker
+   * sends the latest value up to four times a second. After `receive`, it renews the lock. Each later renewal repeats the value.
+   */
+  progress(value: unknown, options?: CallOptions): Promise<void> {
+    this.#warnings.check("job.progress", options, known.call);
+    this.#progress = encodeDocument("the progress", value, maxProgressBytes);
+    return this.#onProgress ? Promise.resolve(this.#onProgress()) : this.#renew(this.#lockMs, options);
   }
 
   /** Has the job delivered again, after `delayMs` or the queue's backoff. After `max_deliveries`, it is dead instead. */
@@ -154,9 +173,12 @@ export class Job extends ChronikRecord {
   /** Makes the lock last `lockMs` from now. Default: as long as when the job was received. `work` does this itself. */
   async renew(options: CallOptions & { lockMs?: number | undefined } = {}): Promise<void> {
     this.#warnings.check("job.renew", options, ["lockMs", ...known.call]);
-    const lock_ms = wholeMs(options.lockMs, "lockMs") ?? this.#lockMs;
+    return this.#renew(wholeMs(options.lockMs, "lockMs") ?? this.#lockMs, options);
+  }
+
+  #renew(lock_ms: number | undefined, options: CallOptions = {}): Promise<void> {
     // A worker retries without limit, so the loss of the lock must end the wait.
-    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms }, { ...options, signal: options.signal ?? this.#lock.signal });
+    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms, value: this.#progress }, { ...options, signal: options.signal ?? this.#lock.signal });
   }
 
   /** @internal */
@@ -181,7 +203,22 @@ export class Job extends ChronikRecord {
 
   /** @internal */
   get outcome(): ProcessOutcome | undefined {
-    return this.#timeout ? "timeout" : this.#verdict && outcomes[this.#verdict.kind];
+    return this.#interruption?.code === "job_timeout" ? "timeout" : this.#verdict && outcomes[this.#verdict.kind];
+  }
+
+  /** @internal Leaves the sending of progress to a worker. */
+  set onProgress(listener: () => void) {
+    this.#onProgress = listener;
+  }
+
+  /** @internal Returns an accept, whatever is wrong with the result, because finished work must not run again. */
+  acceptance(result: unknown): Verdict {
+    if (result === undefined || this.#maxResultBytes === undefined) return { kind: "accept" };
+    try {
+      return { kind: "accept", value: encodeDocument("the result", result, this.#maxResultBytes) };
+    } catch (error) {
+      return { kind: "accept", result_error: clip(describe(error)) ?? "the result is not JSON" };
+    }
   }
 
   /** @internal Begins the settlement, unless the handler has: its own stands. The caller awaits `settlement`. */
@@ -189,17 +226,16 @@ export class Job extends ChronikRecord {
     if (!this.#settlement) void this.#settle(verdict, undefined);
   }
 
-  /** @internal Releases the job and cancels its handler, which can then no longer settle it. */
-  timeOut(error: ChronikError): void {
-    this.conclude({ kind: "release", reason: error.detail });
-    this.#timeout = error;
+  /** @internal Settles the job and cancels its handler, which can then no longer settle it. */
+  interrupt(error: ChronikError, verdict: Verdict): void {
+    this.conclude(verdict);
+    this.#interruption = error;
     this.#lock.abort(error);
   }
 
   #settle(verdict: Verdict, options: CallOptions | undefined): Promise<void> {
-    if (this.#timeout) return Promise.reject(this.#timeout);
-    const { kind, delay_ms, reason, traceback } = verdict;
-    this.#settlement = this.#acknowledge({ kind, receipt: this.receipt, delay_ms, reason: clip(reason), traceback: shorten(traceback) }, options);
+    if (this.#interruption) return Promise.reject(this.#interruption);
+    this.#settlement = this.#acknowledge({ ...verdict, receipt: this.receipt, reason: clip(verdict.reason), traceback: shorten(verdict.traceback) }, options);
     this.#verdict = verdict;
     return this.#settlement;
   }
@@ -210,7 +246,11 @@ export class Job extends ChronikRecord {
     } catch (error) {
       // A renewal also finds the lock gone if the job was settled meanwhile.
       if (hasCode(error, "lock_expired") && (ack.kind !== "renew" || !this.#settlement)) this.#lock.abort(error);
-      throw error;
+      throw error instanceof ChronikError && error.code === "result_rejected" ? this.#resultRejected(error.detail) : error;
     }
+  }
+
+  #resultRejected(reason: string): ChronikError {
+    return new ChronikError({ code: "result_rejected", detail: `job ${jobName(this)} is accepted, but without its result: ${reason}` });
   }
 }

@@ -1,4 +1,4 @@
-import { uuid } from "./bytes.js";
+import { utf8Length, uuid } from "./bytes.js";
 
 /** An integer of up to 64 bits: a `number` if that is exact, and otherwise a `bigint`. */
 export type Int64 = number | bigint;
@@ -27,11 +27,11 @@ export function parseResponse(text: string, decoded = false): unknown {
 
 /** Turns the values of the fields `json` and `key_json` into strings. Their names cannot occur in a string, where quotes are escaped. */
 function quoteDocuments(text: string): string {
-  const field = /,"(?:key_)?json":/g;
+  const field = /,"(?:(?:key_)?json|(progress))":/g;
   const token = /["{}[\],]/g;
   let quoted = "";
   let copied = 0;
-  while (field.test(text)) {
+  for (let match; (match = field.exec(text)); ) {
     const start = (token.lastIndex = field.lastIndex);
     let end = text.length;
     for (let depth = 0; token.test(text); ) {
@@ -47,7 +47,8 @@ function quoteDocuments(text: string): string {
         depth--;
       }
     }
-    quoted += text.slice(copied, start) + JSON.stringify(text.slice(start, end));
+    // A job's progress stays as it is, because its own fields may have any name.
+    quoted += match[1] ? text.slice(copied, end) : text.slice(copied, start) + JSON.stringify(text.slice(start, end));
     copied = field.lastIndex = end;
   }
   return quoted + text.slice(copied);
@@ -119,4 +120,20 @@ export function stringifyJson(value: unknown): string {
   }) as string | undefined;
   if (text === undefined) throw new TypeError(`JSON cannot represent a value of type ${typeof value}; use null for no value`);
   return marker ? text.replace(new RegExp(`"${marker}:(-?\\d+)"`, "g"), "$1") : text;
+}
+
+/** Returns the JSON of a job's result or progress. It throws for a value that a node would reject, or whose content JSON would drop. */
+export function encodeDocument(what: string, value: unknown, maxBytes: number): string {
+  const text = stringifyJson(value);
+  const size = utf8Length(text);
+  if (size > maxBytes) throw new RangeError(`${what} has ${size} bytes as JSON, and the limit is ${maxBytes}; store the data elsewhere, and pass its address`);
+  if (!text.includes("{}")) return text;
+  JSON.stringify(value, (_name, item: unknown) => {
+    const kind = Object.prototype.toString.call(item).slice(8, -1);
+    if (typeof item === "object" && !["Object", "Array", "Null"].includes(kind) && stringifyJson(item) === "{}") {
+      throw new TypeError(`JSON would store the ${kind} in ${what} as {}; convert it to text, an array or a plain object`);
+    }
+    return typeof item === "bigint" ? 0 : item;
+  });
+  return text;
 }

@@ -24,5 +24,5 @@ export const read = ["where", ...search] as const;
 export const follow = ["where", ...range, "onError", "decode", "signal", "timeoutMs", "traceparent"] as const;
 
 export const consume = ["start", "limit", "sessionMs", "instance", "onError", ...decode] as const;
-export const jobs = ["topics", "lockMs", ...decode] as const;
+export const jobs = ["topics", "lockMs", "workerName", ...decode] as const;
 export const failure = ["reason", "traceback", ...call] as const;

@@ -1,7 +1,7 @@
 import { Acknowledger } from "./acknowledger.js";
 import { ChronikError, withOutcome } from "./errors.js";
 import { Job } from "./job.js";
-import { type AttemptOptions, type DeadLetterOptions, type DeadLetters, deadLetters, expression, JobHandle, type JobID, jobId } from "./jobs.js";
+import { type AttemptOptions, type DeadLetterOptions, type DeadLetters, JobHandle, type JobID, jobId, type JobList, type JobListOptions, type JobState, listJobs, searchText } from "./jobs.js";
 import * as known from "./known.js";
 import type { CallOptions } from "./options.js";
 import { scanMs } from "./read.js";
@@ -24,22 +24,33 @@ export interface ReceiveOptions extends JobOptions {
 export interface RedriveOptions extends CallOptions {
   /** Up to 1,000 jobs. An empty list selects nothing. */
   jobs?: Iterable<JobID | string>;
-  /** Selects the jobs that {@link Queue.deadLetters} finds with this expression. */
+  /** Selects the jobs that a list finds with this expression. */
   where?: string;
+}
+
+/** Selects either `jobs`, or the jobs that {@link Queue.jobs} finds with `state` and `where`. At least one is required, and none may be undefined. */
+export interface JobSelection<State extends JobState = JobState> extends RedriveOptions {
+  state?: State;
 }
 
 const maxPushTimeoutMs = 300_000;
 
-function selection(options: RedriveOptions): Wire["QueueRedrive"] {
-  // A misspelled option, or a job or a list in place of the options, would select all jobs.
-  requireKnown("redrive", options, ["jobs", "where", ...known.call]);
-  if (!("jobs" in options)) return "where" in options ? { where: expression(options.where) } : {};
-  if ("where" in options) throw new TypeError("pass either jobs or where");
-  if (typeof options.jobs !== "object" || !options.jobs?.[Symbol.iterator]) throw new TypeError("jobs must be an array; omit it to select all dead jobs");
+function selection(options: JobSelection): Wire["QueueJobSelection"] {
+  const search = (["state", "where"] as const).filter((name) => name in options);
+  if (!("jobs" in options)) return Object.fromEntries(search.map((name) => [name, searchText(name, options[name])]));
+  if (search.length > 0) throw new TypeError(`pass either jobs or ${search.join(" and ")}`);
+  if (typeof options.jobs !== "object" || !options.jobs?.[Symbol.iterator]) throw new TypeError("jobs must be an array; omit it to select jobs without naming them");
   return { jobs: Array.from(options.jobs, jobId) };
 }
 
-/** A work queue, which hands out the records of its topics as jobs. Its settings have the field names of the HTTP API. */
+function requiredSelection(method: string, options: JobSelection, advice: string): Wire["QueueJobSelection"] {
+  requireKnown(method, options, ["jobs", "state", "where", ...known.call]);
+  const json = selection(options);
+  if (Object.keys(json).length === 0) throw new TypeError(`${method} needs jobs, state or where; ${advice}`);
+  return json;
+}
+
+/** A work queue, which hands out the records of its topics as jobs. Its settings have the field names of the HTTP API. With `priority`, list the most urgent topic first. */
 export class Queue {
   readonly name: string;
   readonly #transport: Transport;
@@ -82,24 +93,54 @@ export class Queue {
   job(job: JobID | string): JobHandle;
   job(topic: string, partition: number, offset: number): JobHandle;
   job(job: JobID | string, partition?: number, offset?: number): JobHandle {
-    return new JobHandle(this.#transport, this.#path, jobId(typeof job === "string" && partition !== undefined ? { topic: job, partition, offset } : job));
+    return new JobHandle(this.#transport, this.name, this.#path, jobId(typeof job === "string" && partition !== undefined ? { topic: job, partition, offset } : job));
   }
 
   /** Iterates over the dead jobs, newest first. */
   deadLetters(options: DeadLetterOptions = {}): DeadLetters {
-    return deadLetters(this.#transport, this.#path, options);
+    requireKnown("deadLetters", options, ["where", "pageSize", ...known.decode]);
+    return listJobs(this.#transport, `${this.#path}/dead-letters`, options);
+  }
+
+  /** Iterates over the jobs in a state, one partition after another. */
+  jobs(options: JobListOptions = {}): JobList {
+    requireKnown("jobs", options, ["state", "where", "pageSize", ...known.decode]);
+    return listJobs(this.#transport, `${this.#path}/jobs`, options);
+  }
+
+  /** Returns the connected workers, and the completed and failed jobs of each minute in the last hour. */
+  activity(options?: CallOptions): Promise<Wire["QueueActivity"]> {
+    this.#transport.warnings.check("queue.activity", options, known.call);
+    return this.#transport.json({ method: "GET", path: `${this.#path}/activity` }, options);
   }
 
   /** Delivers dead jobs again: those of `jobs` or `where`, or with neither, all. `failed` counts those for which `where` could not be evaluated. */
   async redrive(options: RedriveOptions = {}): Promise<Wire["QueueRedriven"]> {
-    const json = selection(options);
-    const total: Wire["QueueRedriven"] = { redriven: 0 };
+    // A misspelled option, or a job or a list in place of the options, would select all jobs.
+    requireKnown("redrive", options, ["jobs", "where", ...known.call]);
+    const { changed, ...failures } = await this.#changeJobs("redrive", selection(options), options);
+    return { redriven: changed, ...failures };
+  }
+
+  /** Cancels the selected jobs. `failed` counts those for which `where` could not be evaluated. */
+  async cancel(options: JobSelection): Promise<Wire["QueueJobsChanged"]> {
+    return this.#changeJobs("cancel", requiredSelection("cancel", options, "to cancel all unfinished jobs, call purge"), options);
+  }
+
+  /** Ends the delay or backoff of the selected jobs. */
+  async deliverNow(options: JobSelection<"delayed" | "retrying">): Promise<Wire["QueueJobsChanged"]> {
+    return this.#changeJobs("deliver-now", requiredSelection("deliverNow", options, 'to deliver all delayed jobs, pass { state: "delayed" }'), options);
+  }
+
+  /** Applies a change to all pages of a selection, and adds up the responses. */
+  async #changeJobs(route: string, json: Wire["QueueJobSelection"], options: CallOptions): Promise<Wire["QueueJobsChanged"]> {
+    const total: Wire["QueueJobsChanged"] = { changed: 0 };
     if (json.jobs?.length === 0) return total;
-    const call = { method: "POST", path: `${this.#path}/redrive`, json, idempotent: false, waitMs: json.where ? scanMs : 0 };
+    const call = { method: "POST", path: `${this.#path}/${route}`, json, idempotent: false, waitMs: json.where || json.state ? scanMs : 0 };
     try {
       do {
-        const page = await this.#transport.json<Wire["QueueRedriven"]>(call, options);
-        total.redriven += page.redriven;
+        const page = await this.#transport.json<Wire["QueueRedriven"] | Wire["QueueJobsChanged"]>(call, options);
+        total.changed += "redriven" in page ? page.redriven : page.changed;
         if (page.failed) {
           total.failed = (total.failed ?? 0) + page.failed;
           total.first_failure ??= page.first_failure;
@@ -108,7 +149,7 @@ export class Queue {
       } while (json.page_token);
     } catch (error) {
       // The earlier pages are applied.
-      throw total.redriven > 0 && error instanceof ChronikError ? withOutcome(error, "unknown") : error;
+      throw total.changed > 0 && error instanceof ChronikError ? withOutcome(error, "unknown") : error;
     }
     return total;
   }
@@ -152,13 +193,16 @@ export class Queue {
    * If the handler returns, the job is accepted. If it throws, the job is released, except for a {@link Reject} or a
    * {@link Postpone}. A job that the handler has settled itself is left alone.
    *
+   * If the queue has `result_ttl_ms`, the return value is the job's result. If the value is too large or not JSON, the job
+   * is accepted without it, and `onError` gets `result_rejected`.
+   *
    * If a job may have crashed a worker, its last delivery runs alone, so that it takes no other job to the dead letters.
    *
    * It resolves after `signal` has stopped it. Temporary errors are retried without limit. A permanent one, such as a
    * revoked token, rejects after the running jobs have finished.
    */
   async work(handler: (job: Job) => unknown, options: WorkOptions = {}): Promise<void> {
-    this.#transport.warnings.check("queue.work", options, ["concurrency", "jobTimeoutMs", "onError", ...known.jobs]);
+    this.#transport.warnings.check("queue.work", options, ["concurrency", "jobTimeoutMs", "shutdownTimeoutMs", "onError", ...known.jobs]);
     if (!options.signal?.aborted) await new Worker(this.#transport, this.name, this.#path, handler, options).run();
   }
 }

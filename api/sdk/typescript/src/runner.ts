@@ -1,5 +1,5 @@
 import { ChronikError, InvalidRequestError } from "./errors.js";
-import { isVerdict, type Job, Reject, Release } from "./job.js";
+import { isVerdict, type Job, Postpone, Reject, Release } from "./job.js";
 import type { ErrorListener } from "./options.js";
 import { within } from "./otel.js";
 import { maxDelayMs } from "./scope.js";
@@ -15,6 +15,8 @@ interface RunnerOptions {
   queue: string;
   handler: (job: Job) => unknown;
   report: ErrorListener;
+  /** Whether {@link Runner.interrupt} may be called. */
+  interruptible: boolean;
   /** Ends the worker. */
   fail: ErrorListener;
 }
@@ -25,7 +27,10 @@ export class Runner {
   readonly #options: RunnerOptions;
   /** The timers of the canceled handlers that are not yet counted as abandoned. */
   readonly #canceled = new Set<ReturnType<typeof setTimeout>>();
+  /** The functions that give back the jobs of the running handlers. */
+  readonly #calls = new Set<(error: ChronikError) => void>();
   #abandoned = 0;
+  #interrupted = false;
 
   constructor(transport: Transport, options: RunnerOptions) {
     this.#transport = transport;
@@ -34,17 +39,18 @@ export class Runner {
 
   /** Resolves when the job's slot is free. Its settlement has then begun, and {@link confirm} must follow. */
   async run(job: Job, limitMs: number): Promise<void> {
-    const { queue, handler, report } = this.#options;
+    const { queue, handler, report, interruptible } = this.#options;
     const api = this.#transport.openTelemetry;
     const span = api && startProcess(api, queue, job, job.delivery);
     try {
-      const result = await within(api, span, () => (limitMs === Infinity ? handler(job) : this.#callWithin(limitMs, job)), span && baggageIn(job));
+      if (this.#interrupted) throw new Postpone(0);
+      const result = await within(api, span, () => (limitMs === Infinity && !interruptible ? handler(job) : this.#callWithin(limitMs, job)), span && baggageIn(job));
       if (isVerdict(result, "postpone")) throw result;
       if (isVerdict(result, "release") || isVerdict(result, "reject")) {
         this.#transport.warnings.warn("a handler that returns a Release or a Reject accepts its job; throw it instead");
       }
       // A handler that watches the signal may have returned without doing its work.
-      job.conclude(job.watched && job.lock.signal.aborted ? { kind: "release", delay_ms: 0, reason: "the lock was lost" } : { kind: "accept" });
+      job.conclude(job.watched && job.lock.signal.aborted ? { kind: "release", delay_ms: 0, reason: "the lock was lost" } : job.acceptance(result));
       if (span && job.verdict?.kind === "release") markFailed(span, new Release(job.verdict.reason));
       if (span && job.verdict?.kind === "reject") markFailed(span, new Reject(job.verdict.reason));
     } catch (error) {
@@ -75,19 +81,41 @@ export class Runner {
     }
   }
 
+  /** Cancels the handlers, and gives back their jobs and any later jobs without using a delivery. */
+  interrupt(afterMs: number): void {
+    this.#interrupted = true;
+    if (this.#calls.size === 0) return;
+    const detail = `${this.#calls.size} of the jobs did not finish within ${afterMs / 1000}s after the stop, and will be delivered again`;
+    const error = new ChronikError({ code: "shutdown_timeout", detail });
+    this.#calls.forEach((giveBack) => giveBack(error));
+    this.#options.report(error);
+  }
+
   close(): void {
     this.#canceled.forEach((timer) => clearTimeout(timer));
   }
 
   #callWithin(limitMs: number, job: Job): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
+      const giveBack = (error: ChronikError): void => {
+        forget();
+        reject(new Postpone(0));
+        job.interrupt(error, { kind: "postpone", delay_ms: 0 });
+      };
+      const timeOut = (): void => {
         const error = new ChronikError({ code: "job_timeout", detail: `the handler exceeded its time limit of ${limitMs / 1000}s`, outcome: "unknown" });
+        forget();
         reject(error);
-        job.timeOut(error);
+        job.interrupt(error, { kind: "release", reason: error.detail });
         void this.#abandon(ended);
-      }, Math.min(limitMs, maxDelayMs));
-      const ended = new Promise((returned) => returned(this.#options.handler(job))).then(resolve, reject).finally(() => clearTimeout(timer));
+      };
+      const forget = (): void => {
+        clearTimeout(timer);
+        this.#calls.delete(giveBack);
+      };
+      const timer = limitMs === Infinity ? undefined : setTimeout(timeOut, Math.min(limitMs, maxDelayMs));
+      this.#calls.add(giveBack);
+      const ended = new Promise((returned) => returned(this.#options.handler(job))).then(resolve, reject).finally(forget);
     });
   }
 

@@ -5,7 +5,7 @@ import { type Bytes, utf8 } from "./bytes.js";
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 interface Globals {
-  process?: { env?: Record<string, string | undefined>; versions?: { node?: string }; getBuiltinModule?(name: string): unknown };
+  process?: { pid?: number; env?: Record<string, string | undefined>; versions?: { node?: string }; getBuiltinModule?(name: string): unknown };
   Bun?: unknown;
   Deno?: { createHttpClient(options: { caCerts: string[] }): { close(): void } };
 }
@@ -15,6 +15,16 @@ const host = globalThis as Globals;
 export function environment(name: string): string | undefined {
   try {
     return host.process?.env?.[name] || undefined;
+  } catch {
+    return undefined; // Deno without the permission
+  }
+}
+
+/** Returns HOSTNAME:PID, unless the runtime lacks or hides them. */
+export function processName(): string | undefined {
+  try {
+    const os = host.process?.getBuiltinModule?.("node:os") as { hostname(): string } | undefined;
+    return os && `${os.hostname()}:${host.process?.pid}`;
   } catch {
     return undefined; // Deno without the permission
   }

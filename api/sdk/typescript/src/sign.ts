@@ -8,7 +8,7 @@ import type { Wire } from "./wire.js";
 /** What a signed URL allows. */
 export interface SignOptions extends CallOptions {
   /** Default: `read`. */
-  operation?: Wire["SignedURLSpec"]["operation"] | undefined;
+  operation?: Exclude<Wire["SignedURLSpec"]["operation"], "get_job"> | undefined;
   partition?: number | undefined;
   /** Prefer `topic.key(id).sign()`: if this is undefined, the URL covers every key. */
   key?: string | undefined;
@@ -47,15 +47,20 @@ export async function sign(transport: Transport, topic: string, options: SignOpt
   if (!isObject(options) || isObject(secondArgument)) throw new TypeError('sign takes one object, as in topic.key(id).sign({ operation: "follow" })');
   transport.warnings.check("topic.sign", options, ["operation", "partition", "key", "where", "schema", "keepHeaders", "idempotencyHeader", "successStatus", "expiresInMs", ...known.call]);
   checkScope(transport.warnings, options);
-  const { operation = "read", partition, key, where, schema, expiresInMs } = options;
-  const json = {
+  const { operation = "read", partition, key, where, schema } = options;
+  return signScope(transport, options, {
     topic, operation, partition, key, where,
     schema: schema?.toString(),
-    keep_headers: options.keepHeaders,
+    keep_headers: options.keepHeaders as string[] | undefined,
     idempotency_header: options.idempotencyHeader,
     success_status: options.successStatus,
-    expires_in_seconds: expiresInMs === undefined ? undefined : Math.ceil(atLeast(1, expiresInMs, "expiresInMs") / 1000),
-  };
+  });
+}
+
+/** Returns a signed URL that begins with this client's address. */
+export async function signScope(transport: Transport, options: CallOptions & Pick<SignOptions, "expiresInMs">, scope: Wire["SignedURLSpec"]): Promise<Wire["SignedURL"]> {
+  const { expiresInMs } = options;
+  const json = { ...scope, expires_in_seconds: expiresInMs === undefined ? undefined : Math.ceil(atLeast(1, expiresInMs, "expiresInMs") / 1000) };
   const { body, server } = await transport.send<Wire["SignedURL"]>({ method: "POST", path: "/v1/signed-urls", json }, options);
   return { ...body, url: server + body.path };
 }

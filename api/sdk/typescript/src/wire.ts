@@ -679,20 +679,16 @@ export interface components {
              */
             failed: number;
         };
+        QueueActivity: {
+            /** @description Up to 1,000 workers that hold jobs, wait for a job, or have asked for one in the last 30 seconds, sorted by name. */
+            workers: components["schemas"]["QueueWorker"][];
+            /** @description The last 60 minutes, oldest first. The last element is the current minute. */
+            history: components["schemas"]["QueueMinute"][];
+            /** @description True if a node did not respond, so that its workers and counts are missing. */
+            incomplete?: boolean;
+        };
         /** @description `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
         QueueBlocked: string;
-        QueueDeadLetters: {
-            jobs: components["schemas"]["QueueJob"][];
-            /**
-             * Format: int64
-             * @description The number of records that this request skipped because `where` could not be evaluated.
-             */
-            failed?: number;
-            /** @description The first skipped record and the reason. */
-            first_failure?: string;
-            /** @description Pass as `page_token` to get the next page. Absent on the last page. */
-            next_page_token?: string;
-        };
         /** @description The state of one record in a queue. */
         QueueJob: {
             topic: string;
@@ -751,6 +747,62 @@ export interface components {
             /** Format: int32 */
             partition: number;
             offset: components["schemas"]["Offset"];
+        };
+        QueueJobList: {
+            jobs: components["schemas"]["QueueJob"][];
+            /**
+             * Format: int64
+             * @description The number of records that this request skipped because `where` could not be evaluated.
+             */
+            failed?: number;
+            /** @description The first skipped record and the reason. */
+            first_failure?: string;
+            /** @description Pass as `page_token` to get the next page. Absent on the last page. */
+            next_page_token?: string;
+        };
+        /** @description Selects jobs either with `jobs`, or with `state` and `where` as a list of jobs does. */
+        QueueJobSelection: {
+            /** @description If one of them does not exist, the request fails and changes nothing. Jobs that the change does not apply to stay as they are. */
+            jobs?: components["schemas"]["QueueJobID"][];
+            /** @description A state as in a list of jobs. */
+            state?: string;
+            /** @description An expression as in a list of jobs. */
+            where?: string;
+            /** @description Continues a request with the same `state` and `where`. */
+            page_token?: string;
+        };
+        QueueJobsChanged: {
+            /**
+             * Format: int64
+             * @description The number of jobs that this request has changed.
+             */
+            changed: number;
+            /** @description Present if a search has not reached its end. Repeat the request with it as `page_token`. */
+            next_page_token?: string;
+            /**
+             * Format: int64
+             * @description The number of records that this request skipped because `where` could not be evaluated.
+             */
+            failed?: number;
+            /** @description The first skipped record and the reason. */
+            first_failure?: string;
+        };
+        QueueMinute: {
+            /**
+             * Format: date-time
+             * @description The start of the minute.
+             */
+            time: string;
+            /**
+             * Format: int64
+             * @description The jobs that were accepted.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The deliveries that failed, whether or not a retry followed.
+             */
+            failed: number;
         };
         /** @description `results` and `failed` are present if the request had acknowledgements. */
         QueuePage: {
@@ -936,15 +988,6 @@ export interface components {
             /** @description Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit does not run, and an expired lock does not count as a delivery. */
             alone?: boolean;
         };
-        /** @description Selects dead records with either `jobs` or `where`. With neither, all are selected. */
-        QueueRedrive: {
-            /** @description If one of them is not dead, and has not been redriven before, the request fails and changes nothing. */
-            jobs?: components["schemas"]["QueueJobID"][];
-            /** @description An expression as in a search of the queue's dead letters. */
-            where?: string;
-            /** @description Continues a request with the same `where`. */
-            page_token?: string;
-        };
         QueueRedriven: {
             /**
              * Format: int64
@@ -1071,6 +1114,15 @@ export interface components {
             readonly incomplete?: boolean;
             /** @description Ignored. */
             readonly partitions?: components["schemas"]["QueuePartition"][];
+        };
+        QueueWorker: {
+            /** @description The header `Log-Worker`, an IP address, the client ID of a Kafka consumer, or the node that sends a webhook. */
+            name: string;
+            /**
+             * Format: int64
+             * @description The number of jobs that it holds.
+             */
+            locked: number;
         };
         Record: {
             /** @description The topic name. Present in reads of several topics. */

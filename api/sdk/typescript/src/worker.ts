@@ -2,10 +2,12 @@ import { type Acknowledgement, Acknowledger, lockExpired } from "./acknowledger.
 import { minEmptyPollMs } from "./consumer.js";
 import { AuthenticationError, ChronikError, hasCode, NetworkError, NotFoundError, PermissionDeniedError } from "./errors.js";
 import { Job } from "./job.js";
+import { jobName } from "./jobs.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { type DecodeOptions, valueForm } from "./read.js";
 import { Runner } from "./runner.js";
-import { onAbort, type Scope } from "./scope.js";
+import { processName } from "./runtime.js";
+import { maxDelayMs, onAbort, type Scope } from "./scope.js";
 import { atLeast, wholeMs } from "./time.js";
 import { type Call, type Reply, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
@@ -16,6 +18,8 @@ export interface JobOptions extends DecodeOptions {
   topics?: string | readonly string[] | undefined;
   /** How long a job is locked. Default: the queue's `lock_ms`. */
   lockMs?: number | undefined;
+  /** Names this worker in its jobs and in the queue's activity. Default: HOSTNAME:PID, or else the node uses the IP address. */
+  workerName?: string | undefined;
 }
 
 /** Options of {@link Queue.work}. */
@@ -29,6 +33,8 @@ export interface WorkOptions extends JobOptions {
   jobTimeoutMs?: number | undefined;
   /** Stops gracefully: the worker receives nothing more, finishes the jobs that it has, and tries for 10 seconds to acknowledge them. */
   signal?: AbortSignal | undefined;
+  /** How long jobs may run after a stop. Then `job.signal` is aborted, and the jobs are delivered again without using up a delivery. Default: no limit. */
+  shutdownTimeoutMs?: number | undefined;
   /** Receives the errors of the handler, and those after which the worker continues. */
   onError?: ErrorListener | undefined;
 }
@@ -36,7 +42,13 @@ export interface WorkOptions extends JobOptions {
 export function receiveCall(queuePath: string, options: JobOptions, limit: number | undefined, waitMs: number | undefined, isolate?: true): Call {
   const topics = options.topics === undefined ? undefined : [options.topics].flat();
   const json = { topics, limit, wait_ms: waitMs, lock_ms: wholeMs(options.lockMs, "lockMs"), value: valueForm(options), isolate };
-  return { method: "POST", path: `${queuePath}/receive`, json, waitMs, background: true };
+  return { method: "POST", path: `${queuePath}/receive`, headers: { "log-worker": workerName(options.workerName) }, json, waitMs, background: true };
+}
+
+/** Returns a name that is valid in a header. A long name keeps its end, which tells the processes of a host apart. */
+function workerName(name = processName()): string | undefined {
+  if (name !== undefined && (typeof name !== "string" || name.trim() === "")) throw new TypeError("workerName must be a string that is not empty");
+  return name?.trim().replace(/[^ -~]/gu, "_").slice(-maxWorkerName);
 }
 
 /** Throws the error of a receive. The server's advice for a missing queue is about the request's body. */
@@ -55,6 +67,8 @@ function explainDeletedQueue(error: unknown, queue: string): unknown {
 const defaultLockMs = 30_000;
 const receiveWaitMs = 20_000;
 const maxReceive = 1000;
+const maxWorkerName = 128;
+const progressIntervalMs = 250;
 // Finished jobs whose acknowledgement is not confirmed yet.
 const maxUnconfirmed = 1000;
 // A younger receive may have locked jobs, so a stop lets it finish and runs them. An older one is only waiting.
@@ -85,6 +99,7 @@ export class Worker {
   readonly #path: string;
   readonly #runner: Runner;
   readonly #jobTimeoutMs: number;
+  readonly #shutdownMs: number;
   readonly #options: WorkOptions;
   readonly #concurrency: number;
   readonly #report: ErrorListener;
@@ -111,9 +126,10 @@ export class Worker {
     this.#queue = queue;
     this.#path = queuePath;
     this.#jobTimeoutMs = atLeast(1, options.jobTimeoutMs ?? Infinity, "jobTimeoutMs");
-    this.#options = options;
+    this.#shutdownMs = atLeast(0, options.shutdownTimeoutMs ?? Infinity, "shutdownTimeoutMs");
+    this.#options = { ...options, workerName: workerName(options.workerName) };
     this.#report = transport.reporter(options.onError);
-    this.#runner = new Runner(transport, { queue, handler, report: this.#report, fail: (error) => this.#fail(error) });
+    this.#runner = new Runner(transport, { queue, handler, report: this.#report, interruptible: this.#shutdownMs < Infinity, fail: (error) => this.#fail(error) });
     this.#receiving = transport.scopes.open(options.signal);
     this.#acknowledging = transport.scopes.open();
     this.#settlements = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging), () => this.#wake?.());
@@ -122,6 +138,7 @@ export class Worker {
   async run(): Promise<void> {
     const stop = this.#receiving.signal;
     onAbort(stop, () => this.#wake?.());
+    const unwatch = this.#watchShutdown();
     try {
       const lockMs = wholeMs(this.#options.lockMs, "lockMs") ?? (await this.#queueLockMs());
       // Renewals never wait behind other acknowledgements, and one at a node that hangs leaves time to try the next.
@@ -159,9 +176,24 @@ export class Worker {
     await this.#until(() => [...this.#running].every((job) => job.settlement !== undefined));
     this.#acknowledging.abortAfter(this.#transport.stopMs(this.#options), () => new Error("the worker stopped before it could acknowledge a job, which will be delivered again"));
     await this.#until(() => this.#idle);
+    unwatch();
     this.#runner.close();
     this.#acknowledging.abort();
     if (this.#failure) throw this.#hasReceived ? explainDeletedQueue(this.#failure.error, this.#queue) : this.#failure.error;
+  }
+
+  /** Interrupts the handlers at the deadline after a stop. Returns a function that stops this. */
+  #watchShutdown(): () => void {
+    const { signal } = this.#options;
+    if (!signal || this.#shutdownMs === Infinity) return () => {};
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const unlisten = onAbort(signal, () => {
+      timer = setTimeout(() => this.#runner.interrupt(this.#shutdownMs), Math.min(this.#shutdownMs, maxDelayMs));
+    });
+    return () => {
+      unlisten();
+      clearTimeout(timer);
+    };
   }
 
   get #idle(): boolean {
@@ -318,9 +350,13 @@ export class Worker {
     if (view) this.#singleNode = view.nodes.length === 1;
   }
 
-  /** Renews the lock after each third of its time, and aborts the job's signal if it ends. Returns a function that stops this. */
+  /** Renews the lock after each third of its time, or sooner with new progress, and aborts the job's signal if it ends. Returns a function that stops this. */
   #keepLocked(job: Job, lockMs: number): () => void {
     let stopped = false;
+    let sentAt = performance.now();
+    // With one renewal in flight at most, older progress cannot overtake newer progress.
+    let renewing = false;
+    let progressed = false;
     const held = (): boolean => !stopped && !job.settlement && !job.lock.signal.aborted;
     const lose = (error: unknown): void => {
       if (stopped || job.settlement) return;
@@ -336,12 +372,20 @@ export class Worker {
     };
     const renew = (): void => {
       if (!held()) return;
-      const sentAt = performance.now();
-      timer = setTimeout(expire, (lockMs * 2) / 3);
-      job.renew().then(() => {
-        clearTimeout(timer);
-        if (held()) timer = setTimeout(renew, Math.max(sentAt + lockMs / 3 - performance.now(), 0));
-      }, lose);
+      timer = setTimeout(expire, Math.max(sentAt + lockMs - performance.now(), (lockMs * 2) / 3));
+      [sentAt, renewing, progressed] = [performance.now(), true, false];
+      job.renew().then(schedule, lose);
+    };
+    const schedule = (): void => {
+      renewing = false;
+      clearTimeout(timer);
+      const afterMs = Math.min(lockMs / 3, progressed ? progressIntervalMs : Infinity);
+      if (held()) timer = setTimeout(renew, Math.max(sentAt + afterMs - performance.now(), 0));
+    };
+    job.onProgress = () => {
+      if (progressed) return;
+      progressed = true;
+      if (!renewing) schedule();
     };
     let timer = setTimeout(renew, lockMs / 3);
     // The renewals report their own errors, such as those of a token function.
@@ -358,6 +402,6 @@ function isRestarting(error: unknown): boolean {
   return hasCode(error, "shutting_down", "not_ready") || (error instanceof NetworkError && error.detail.includes("ECONNREFUSED"));
 }
 
-function notStarted({ topic, partition, offset }: Job, why: string): ChronikError {
-  return new ChronikError({ code: "job_not_started", detail: `the job ${topic}/${partition}/${offset} may have crashed a worker and must run alone, but ${why}` });
+function notStarted(job: Job, why: string): ChronikError {
+  return new ChronikError({ code: "job_not_started", detail: `the job ${jobName(job)} may have crashed a worker and must run alone, but ${why}` });
 }

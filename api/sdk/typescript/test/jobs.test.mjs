@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { hostname } from "node:os";
 import { buffer } from "node:stream/consumers";
 import { after, describe, test } from "node:test";
 import { Client, verifyWebhook } from "../dist/index.js";
@@ -51,6 +52,48 @@ describe("jobs", { concurrency: true }, () => {
     for (const position of [[], ["t"], ["t", 0, -1], ["t", 0, 1.5], ["t", 0, 2 ** 53], ["t", "0/..", 1], ["..", 0, 1], [{ test: true }]]) {
       assert.throws(() => queue.job(...position), { name: /TypeError|RangeError/ });
     }
+  });
+
+  test("jobs are listed by state, with their workers", async () => {
+    const { topic, queue } = await setUp();
+    await topic.writeBatch(range(6).map((n) => ({ value: { n }, delayMs: n > 2 ? 3_600_000 : undefined })));
+    const progress = { step: 1, json: [2] };
+    await (await queue.receive({ waitMs: 60_000 }))[0].progress(progress);
+    await queue.receive({ waitMs: 60_000, workerName: " wörker\r\n1 " });
+    const list = async (options, pick) => (await collect(queue.jobs(options))).map(pick);
+    const host = `${hostname()}:${process.pid}`;
+    assert.deepEqual(await list({ pageSize: 2 }, (job) => job.record.json().n), range(6));
+    assert.deepEqual(await list({ state: "locked", decode: true }, (job) => [job.worker, job.progress]), [[host, progress], ["w_rker__1", undefined]]);
+    assert.deepEqual(await list({ state: "delayed", where: "json.n != 4" }, (job) => job.offset), [3, 5]);
+    assert.deepEqual((await queue.activity()).workers.map(({ name }) => name).sort(), [host, "w_rker__1"].sort());
+    await assert.rejects(queue.receive({ workerName: " " }), TypeError);
+  });
+
+  test("selected jobs are canceled and made due", async () => {
+    const { topic, queue } = await setUp();
+    const written = await topic.writeBatch(range(6).map((n) => ({ value: { n }, delayMs: 3_600_000 })));
+    const mistakes = [undefined, {}, written, { jobs: undefined }, { where: undefined }, { where: " " }, { state: undefined, where: "true" }, { status: "delayed" }];
+    for (const change of ["cancel", "deliverNow"]) {
+      assert.deepEqual(await queue[change]({ jobs: [] }), { changed: 0 });
+      for (const mistake of [...mistakes, { jobs: [], state: "delayed" }]) await assert.rejects(queue[change](mistake), TypeError);
+    }
+    assert.deepEqual(await queue.cancel({ jobs: [written[0]] }), { changed: 1 });
+    assert.deepEqual(await queue.deliverNow({ where: "json.n <= 2" }), { changed: 2 });
+    assert.deepEqual(await queue.cancel({ state: "delayed", where: "json.n != 5" }), { changed: 2 });
+    assert.deepEqual((await collect(queue.jobs())).map(({ offset, state }) => [offset, state]), [[1, "waiting"], [2, "waiting"], [5, "delayed"]]);
+  });
+
+  test("a change of jobs follows its page tokens", async () => {
+    const pages = [{ changed: 2, next_page_token: "a" }, { changed: 0, next_page_token: "b", failed: 1, first_failure: "why" }, { changed: 1 }];
+    const { queue, requests } = scripted(...pages.map((page) => Response.json(page)));
+    assert.deepEqual(await queue.cancel({ state: "waiting" }), { changed: 3, failed: 1, first_failure: "why" });
+    assert.deepEqual(requests.map(({ body }) => JSON.parse(body)), [{ state: "waiting" }, { state: "waiting", page_token: "a" }, { state: "waiting", page_token: "b" }]);
+  });
+
+  test("topics keep the order of their priority", async () => {
+    const name = unique();
+    const topics = [`${name}-urgent`, `${name}-bulk`];
+    assert.deepEqual((await client.queue(name).ensure(topics, { priority: "topics" })).topics, topics);
   });
 
   test("a canceled job loses its lock, and the worker continues", async () => {

@@ -12,6 +12,12 @@ export async function resultsAreAccepted(client: Client): Promise<unknown[]> {
   return [queue.job(await client.topic("t").write(1)), schedule.alter(await schedule.describe()), schedule.alter({ record: { value: 1, headers: { a: "1" } } })];
 }
 
+export async function listedJobsAreAccepted(client: Client): Promise<number> {
+  const queue = client.queue("q");
+  for await (const job of queue.jobs({ state: "delayed" })) await queue.deliverNow({ jobs: [job] });
+  return (await queue.job("t/0/0").result<{ pages: number }>(5000)).pages;
+}
+
 export function optionsMayBeUndefined(text?: string, count?: number, signal?: AbortSignal): unknown[] {
   const client = new Client(text, { token: text, ca: text, timeoutMs: count });
   return [

@@ -133,3 +133,84 @@ test("only a receive that cannot create the queue waits", simulated(async () => 
   await assert.rejects(work(assert.fail, { topics: "t" }), { message: /queue "q" was deleted/ });
   assert.deepEqual(requests.map(({ at, topics, wait_ms }) => [at, topics, wait_ms]), [[0, ["t"], 0], [0, undefined, 20_000]]);
 }));
+
+test("at a shutdown's deadline, only the unfinished jobs are given back", simulated(async () => {
+  const { work, log, errors, stop } = queueOf([[{}, {}, { timeout_ms: 60_000 }]]);
+  const late = [];
+  await work(async (job) => {
+    job.signal.addEventListener("abort", () => job.accept().catch(({ code }) => late.push(code)));
+    await elapse(1000);
+    stop.abort();
+    await (job.offset === 0 ? elapse(4000) : gate());
+  }, { concurrency: 3, shutdownTimeoutMs: 5000 });
+  assert.deepEqual(log, ["5000: accept 0", "6000: postpone 1 0", "6000: postpone 2 0"]);
+  assert.deepEqual([errors, late, performance.now()], [["shutdown_timeout"], ["shutdown_timeout", "shutdown_timeout"], 6000]);
+}));
+
+test("a shutdown does not wait for its deadline, and starts no job after it", simulated(async () => {
+  const early = queueOf([[{}]]);
+  await early.work(() => early.stop.abort(), { shutdownTimeoutMs: 5000 });
+  assert.deepEqual([early.log, early.errors, performance.now()], [["0: accept 0"], [], 0]);
+  const late = queueOf([[{}]], ({ route }) => route === "receive" && (late.stop.abort(), elapse(100)));
+  await late.work(assert.fail, { shutdownTimeoutMs: 0 });
+  assert.deepEqual([late.log, late.errors], [["100: postpone 0 0"], []]);
+}));
+
+const renewalsOf = (requests) => requests.filter(({ renew }) => renew).map(({ at, renew }) => [at, renew[0].progress]);
+
+test("progress is coalesced, and repeated with each renewal", simulated(async () => {
+  const { work, requests } = queueOf([[{}]]);
+  await work(async (job) => {
+    for (const step of range(10)) await job.progress(step).then(() => elapse(60));
+    await elapse(21_000);
+  });
+  assert.deepEqual(renewalsOf(requests), [[250, 4], [500, 8], [750, 9], [10_750, 9], [20_750, 9]]);
+}));
+
+test("progress that cannot be sent does not shorten the lock", simulated(async () => {
+  const { work } = queueOf([[{}]], ({ renew }) => renew && gate());
+  let lostAt;
+  await work(async (job) => {
+    await job.progress(1);
+    await new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+    lostAt = performance.now();
+  });
+  assert.equal(lostAt, 30_000);
+}));
+
+test("a node without progress still renews and postpones", simulated(async () => {
+  const { work, requests, errors, log } = queueOf([[{}]], ({ renew }) => renew?.[0].progress && problem(400, "unknown_field"));
+  await work(async (job) => {
+    await job.progress(1).then(() => elapse(11_000));
+    throw new Postpone(5);
+  });
+  assert.deepEqual(renewalsOf(requests), [[250, 1], [250, undefined], [10_250, undefined]]);
+  assert.deepEqual([errors, log], [["progress_unsupported"], ["11000: postpone 0 5"]]);
+}));
+
+const jobIn = (state, fields) => Response.json({ topic: "t", partition: 0, offset: 0, state, ...fields });
+
+test("the wait for a result takes any number of polls, and moves from a node that fails", simulated(async () => {
+  const { client, requests, errors } = scripted(async (_, count) => {
+    if (count === 1) return jobIn("locked"); // The node shuts down.
+    if (count === 2) return problem(503, "shutting_down");
+    await elapse(20_000);
+    return count < 8 ? jobIn("locked") : jobIn("accepted", { result: 7 });
+  });
+  assert.equal(await client.queue("q").job("t/0/0").result(2 ** 40), 7);
+  const polls = requests.slice(0, 4).map(({ at, node }) => [at, node]);
+  assert.deepEqual([polls, errors], [[[0, "a"], [250, "a"], [500, "b"], [20_500, "b"]], ["shutting_down"]]);
+  await client.close();
+}));
+
+test("the wait for a result ends at its timeout or its signal, also if the node hangs", simulated(async () => {
+  const { client, stop } = scripted(gate);
+  const job = client.queue("q").job("t/0/0");
+  await assert.rejects(job.result(5000), { name: "ResultTimeoutError", message: /unknown after timeout/ });
+  assert.equal(performance.now(), 7000);
+  setTimeout(() => stop.abort("gone"), 100);
+  await assert.rejects(job.result(Infinity, { signal: stop.signal }), (reason) => reason === "gone");
+  assert.equal(performance.now(), 7100);
+  await assert.rejects(scripted(() => jobIn("done")).client.queue("q").job("t/0/0").result(), { code: "result_unavailable" });
+  await client.close();
+}));
