@@ -39,7 +39,8 @@ async def test_lease_renews_itself(patch, proxy, connect, name):
 async def test_lease_is_lost_while_a_renewal_hangs(patch, proxy, connect, topic):
     patch("lease", "_RENEW_AFTER", 0.001)
     patch("lease", "_LOST_AFTER", 0.02)
-    proxy.on("/keys/k", lambda _: reply(201, {"partition": 0, "offset": 7}), *[proxy.hang] * 100)
+    acquired = reply(201, {"partition": 0, "offset": 7})  # An attempt has only 0.1 seconds, so acquiring may take several.
+    proxy.on("/keys/k", *[lambda exchange: acquired if "If-None-Match" in exchange.headers else proxy.hang(exchange)] * 100)
     began, lease = time.monotonic(), connect(proxy.url).topic(topic.name).key("k").lease("a", ttl=100)
     await lease.__aenter__()
     await AsyncWait.until(lease.lost.is_set)
