@@ -108,7 +108,7 @@ export function listJobs(transport: Transport, path: string, options: JobListOpt
   const [state, where] = (["state", "where"] as const).map((name) => (options[name] === undefined ? undefined : searchText(name, options[name])));
   const call = { method: "GET", path, query: { state, where, value: valueForm(options), limit: options.pageSize }, waitMs: where ? scanMs : 0 };
   async function* generate(): AsyncGenerator<ListedJob, void, undefined> {
-    for await (const page of transport.pages<Wire["QueueJobList"]>(call, options)) {
+    for await (const page of transport.pages<Wire["QueueJobList"] | Wire["QueueDeadLetters"]>(call, options)) {
       list.failed += page.failed ?? 0;
       list.firstFailure ??= page.first_failure;
       yield* page.jobs.map((job) => ({ ...job, record: job.record ? new ChronikRecord(job.topic, job.record) : null }));

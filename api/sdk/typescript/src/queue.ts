@@ -118,7 +118,8 @@ export class Queue {
   async redrive(options: RedriveOptions = {}): Promise<Wire["QueueRedriven"]> {
     // A misspelled option, or a job or a list in place of the options, would select all jobs.
     requireKnown("redrive", options, ["jobs", "where", ...known.call]);
-    const { changed, ...failures } = await this.#changeJobs("redrive", selection(options), options);
+    const json: Wire["QueueRedrive"] = selection(options);
+    const { changed, ...failures } = await this.#changeJobs("redrive", json, options);
     return { redriven: changed, ...failures };
   }
 

@@ -689,6 +689,18 @@ export interface components {
         };
         /** @description `max_locked`, `max_delayed`, `filter_waiting` or `result_failed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
         QueueBlocked: string;
+        QueueDeadLetters: {
+            jobs: components["schemas"]["QueueJob"][];
+            /**
+             * Format: int64
+             * @description The number of records that this request skipped because `where` could not be evaluated.
+             */
+            failed?: number;
+            /** @description The first skipped record and the reason. */
+            first_failure?: string;
+            /** @description Pass as `page_token` to get the next page. Absent on the last page. */
+            next_page_token?: string;
+        };
         /** @description The state of one record in a queue. */
         QueueJob: {
             topic: string;
@@ -987,6 +999,15 @@ export interface components {
             max_result_bytes?: number;
             /** @description Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit does not run, and an expired lock does not count as a delivery. */
             alone?: boolean;
+        };
+        /** @description Selects dead records with either `jobs` or `where`. With neither, all are selected. */
+        QueueRedrive: {
+            /** @description If one of them is not dead, and has not been redriven before, the request fails and changes nothing. */
+            jobs?: components["schemas"]["QueueJobID"][];
+            /** @description An expression as in a search of the queue's dead letters. */
+            where?: string;
+            /** @description Continues a request with the same `where`. */
+            page_token?: string;
         };
         QueueRedriven: {
             /**

@@ -396,6 +396,25 @@ class QueueRateLimit(TypedDict):
     """
 
 
+class QueueRedrive(TypedDict):
+    """
+    Selects dead records with either `jobs` or `where`. With neither, all are selected.
+    """
+
+    jobs: NotRequired[list[QueueJobID]]
+    """
+    If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
+    """
+    where: NotRequired[str]
+    """
+    An expression as in a search of the queue's dead letters.
+    """
+    page_token: NotRequired[str]
+    """
+    Continues a request with the same `where`.
+    """
+
+
 class QueueRedriven(TypedDict):
     redriven: int
     """

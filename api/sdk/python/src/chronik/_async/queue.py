@@ -6,7 +6,7 @@ import math
 import os
 import re
 import socket
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
@@ -113,7 +113,8 @@ class AsyncQueue:
         An empty `jobs` selects nothing. None and an empty `where` are errors. If `where` could not be evaluated for
         some jobs, they stay dead, and the result has `failed` and `first_failure`.
         """
-        return cast("types.QueueRedriven", await self._change_jobs("redrive", "redriven", selection(jobs, where)))
+        body = cast("types.QueueRedrive", selection(jobs, where))
+        return cast("types.QueueRedriven", await self._change_jobs("redrive", "redriven", body))
 
     async def cancel(self, *, jobs: Iterable[JobID] = OMITTED, state: JobState = OMITTED, where: str = OMITTED) -> types.QueueJobsChanged:
         """Cancel up to 1,000 `jobs`, or those that jobs(state, where=where) finds. Unlike in redrive, a selection is required."""
@@ -129,7 +130,7 @@ class AsyncQueue:
             raise TypeError('pass jobs, state or where: to deliver all delayed jobs, pass state="delayed"')
         return cast("types.QueueJobsChanged", await self._change_jobs("deliver-now", "changed", body))
 
-    async def _change_jobs(self, route: str, counter: str, body: dict[str, Any]) -> dict[str, Any]:
+    async def _change_jobs(self, route: str, counter: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Apply a change to all pages of a selection, and add up the responses."""
         total: dict[str, Any] = {counter: 0}
         if body.get("jobs") == []:
@@ -148,7 +149,7 @@ class AsyncQueue:
                 total.setdefault("first_failure", page.get("first_failure", ""))
             if not page.get("next_page_token"):
                 return total
-            body["page_token"] = page["next_page_token"]
+            body = {**body, "page_token": page["next_page_token"]}
 
     async def purge(self, *, include_dead: bool = False) -> types.QueuePurged:
         """Cancel all unfinished jobs. The request is not repeated after a lost response, which would also cancel newer jobs."""

@@ -7,7 +7,7 @@ import math
 import os
 import re
 import socket
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
@@ -114,7 +114,8 @@ class Queue:
         An empty `jobs` selects nothing. None and an empty `where` are errors. If `where` could not be evaluated for
         some jobs, they stay dead, and the result has `failed` and `first_failure`.
         """
-        return cast("types.QueueRedriven", self._change_jobs("redrive", "redriven", selection(jobs, where)))
+        body = cast("types.QueueRedrive", selection(jobs, where))
+        return cast("types.QueueRedriven", self._change_jobs("redrive", "redriven", body))
 
     def cancel(self, *, jobs: Iterable[JobID] = OMITTED, state: JobState = OMITTED, where: str = OMITTED) -> types.QueueJobsChanged:
         """Cancel up to 1,000 `jobs`, or those that jobs(state, where=where) finds. Unlike in redrive, a selection is required."""
@@ -130,7 +131,7 @@ class Queue:
             raise TypeError('pass jobs, state or where: to deliver all delayed jobs, pass state="delayed"')
         return cast("types.QueueJobsChanged", self._change_jobs("deliver-now", "changed", body))
 
-    def _change_jobs(self, route: str, counter: str, body: dict[str, Any]) -> dict[str, Any]:
+    def _change_jobs(self, route: str, counter: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Apply a change to all pages of a selection, and add up the responses."""
         total: dict[str, Any] = {counter: 0}
         if body.get("jobs") == []:
@@ -149,7 +150,7 @@ class Queue:
                 total.setdefault("first_failure", page.get("first_failure", ""))
             if not page.get("next_page_token"):
                 return total
-            body["page_token"] = page["next_page_token"]
+            body = {**body, "page_token": page["next_page_token"]}
 
     def purge(self, *, include_dead: bool = False) -> types.QueuePurged:
         """Cancel all unfinished jobs. The request is not repeated after a lost response, which would also cancel newer jobs."""
