@@ -29,9 +29,12 @@ func TestExamples(t *testing.T) {
 					t.Fatalf("%s: %v\n%s", cmd, err, out)
 				}
 			}
-			signUp(t, d, script)
+			web := signUp(t, d, script)
 			trace := awaitJobTrace(t, d)
 			checkNoPolls(t, d)
+			if language != "go" {
+				checkTestMail(t, web)
+			}
 			if language == "python" {
 				showInJaegerUI(t, d, trace)
 			}
@@ -40,7 +43,8 @@ func TestExamples(t *testing.T) {
 }
 
 // signUp runs an application with three nodes and a mail server that fails once, and sends it one request.
-func signUp(t *testing.T, d *demo, script string) {
+// It returns the address of the web process.
+func signUp(t *testing.T, d *demo, script string) string {
 	const address = "user@example.com"
 	var attempts atomic.Int32
 	mail := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -72,6 +76,24 @@ func signUp(t *testing.T, d *demo, script string) {
 	resp, err := http.Post(web+"/signup", "application/json", strings.NewReader(`{"email":"`+address+`"}`))
 	if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusAccepted {
 		t.Fatalf("signing up: %v, %v", resp, err)
+	}
+	return web
+}
+
+// checkTestMail sends the request whose response is the result of its job.
+func checkTestMail(t *testing.T, web string) {
+	resp, err := http.Post(web+"/test-mail", "application/json", strings.NewReader(`{"email":"other@example.com"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var result struct {
+		SentTo   string `json:"sent_to"`
+		Attempts int    `json:"attempts"`
+	}
+	err = json.NewDecoder(resp.Body).Decode(&result)
+	if err != nil || result.SentTo != "other@example.com" || result.Attempts != 1 {
+		t.Errorf("the test mail has the status %s and the result %+v: %v", resp.Status, result, err)
 	}
 }
 

@@ -1,3 +1,4 @@
+from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
 import pytest
@@ -22,3 +23,16 @@ def test_signup_sends_a_mail(chronik_client: Client, monkeypatch: pytest.MonkeyP
     worker.main(stop)
     assert "user@example.com" in sent
     assert chronik_client.queue("mailers").job("mails/0/0").describe()["state"] == "accepted"
+
+
+def test_request_returns_the_result_of_its_job(chronik_client: Client) -> None:
+    chronik_client.queue("mailers").ensure("mails", result_ttl_ms=60_000)  # The request may be faster than the worker's setup.
+    stop = Event()
+    with ThreadPoolExecutor() as threads:
+        working = threads.submit(worker.main, stop)
+        try:
+            response = web.create_app().test_client().post("/test-mail", json={"email": "user@example.com"})
+        finally:
+            stop.set()
+        working.result()
+    assert (response.status_code, response.json) == (200, {"sent_to": "user@example.com", "attempts": 1})

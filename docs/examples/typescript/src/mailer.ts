@@ -5,6 +5,12 @@ export interface Mail {
   subject: string;
 }
 
+/** The result of a job. */
+export interface Sent {
+  sent_to: string;
+  attempts: number;
+}
+
 export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
   const url = process.env.MAIL_URL;
   if (!url) return console.log(mail);
@@ -17,6 +23,11 @@ export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
 export async function runMailer(client: Client, send: typeof sendMail, signal: AbortSignal): Promise<void> {
   const digest: Mail = { email: "team@example.com", subject: "Daily digest" };
   await client.schedule("digest").ensure({ cron: "0 8 * * *", topic: "mails", record: { value: digest } });
-  const options = { topics: ["mails"], concurrency: 8, jobTimeoutMs: 30_000, signal };
-  await client.queue("mailers").work((job) => send(job.json<Mail>(), job.signal), options);
+  const mailers = client.queue("mailers");
+  await mailers.ensure("mails", { result_ttl_ms: 3_600_000 });
+  await mailers.work(async (job): Promise<Sent> => {
+    const mail = job.json<Mail>();
+    await send(mail, job.signal);
+    return { sent_to: mail.email, attempts: job.delivery };
+  }, { concurrency: 8, jobTimeoutMs: 30_000, shutdownTimeoutMs: 20_000, signal });
 }

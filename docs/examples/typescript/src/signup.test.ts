@@ -7,18 +7,21 @@ import { startNode } from "chronik/testing";
 import { createApp } from "./app.js";
 import { type Mail, runMailer } from "./mailer.js";
 
-test("a signup sends a welcome mail", { timeout: 60_000 }, async () => {
-  await using node = await startNode();
-  await using client = new Client(node.url);
+async function post(client: Client, path: string): Promise<{ status: number; body: string }> {
   await using server = createApp(client).listen(0, "127.0.0.1");
   await once(server, "listening");
-
-  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/signup`, {
+  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ email: "new@example.com" }),
   });
-  assert.equal(response.status, 202);
+  return { status: response.status, body: await response.text() };
+}
+
+test("a signup sends a welcome mail", { timeout: 60_000 }, async () => {
+  await using node = await startNode();
+  await using client = new Client(node.url);
+  assert.equal((await post(client, "/signup")).status, 202);
 
   const sent: Mail[] = [];
   const stop = new AbortController();
@@ -27,4 +30,14 @@ test("a signup sends a welcome mail", { timeout: 60_000 }, async () => {
     stop.abort();
   }, stop.signal);
   assert.deepEqual([sent[0].email, sent[0].subject], ["new@example.com", "Welcome"]);
+});
+
+test("a request returns the result of its job", { timeout: 60_000 }, async () => {
+  await using node = await startNode();
+  await using client = new Client(node.url);
+  await client.queue("mailers").ensure("mails", { result_ttl_ms: 60_000 }); // The request may be faster than the worker's setup.
+
+  const stop = new AbortController();
+  const [response] = await Promise.all([post(client, "/test-mail").finally(() => stop.abort()), runMailer(client, async () => {}, stop.signal)]);
+  assert.deepEqual(response, { status: 200, body: '{"sent_to":"new@example.com","attempts":1}' });
 });
