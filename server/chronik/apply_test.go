@@ -426,3 +426,28 @@ func TestErrorsHideSecrets(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestApplyKeepsThePriorityAndLeavesTheResults(t *testing.T) {
+	withEmptyCluster(t)
+	file := func(fields string) string {
+		return "topics: [{name: urgent}, {name: bulk}]\nqueues: [{name: q, topics: [urgent, bulk], " + fields + "}]"
+	}
+	const settings = "priority: topics, result_ttl_ms: 1d"
+	applies(t, file(settings), exitOK, "topics: [urgent, bulk]")
+	applies(t, file(settings), exitOK, "no changes", "--prune")
+	shows(t, "topic list", "q.results")
+	exported := must(t, "", "export")
+	if !strings.Contains(exported, "topics: [urgent, bulk]") || strings.Contains(exported, "q.results") {
+		t.Errorf("export:\n%s", exported)
+	}
+	applies(t, exported, exitOK, "no changes")
+
+	must(t, "", "queue", "alter", "q", "--topic", "bulk", "--topic", "urgent")
+	applies(t, file(settings), exitOK, "topics: [bulk, urgent] -> [urgent, bulk]")
+	must(t, "", "queue", "alter", "q", "--lock", "1m")
+	shows(t, "queue describe q", "topics urgent,bulk", "priority topics")
+
+	applies(t, file("result_ttl_ms: 1d"), exitOK, "no longer delivers the jobs of topic urgent first", "--dry-run")
+	applies(t, file("priority: topics"), exitOK, "discards all its results", "--dry-run", "--allow-data-loss")
+	applies(t, file("priority: topics"), exitFailed, "the results of its jobs are discarded")
+}

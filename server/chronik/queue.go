@@ -55,6 +55,7 @@ Examples:
     chronik queue create workers --topic jobs
     chronik queue create processors --topic jobs --state-from workers --dry-run
     chronik queue create mail --topic orders --ordering key --max-deliveries 10 --backoff 5s,1m
+    chronik queue create reports --topic urgent --topic bulk --priority topics --result-ttl 1d
     chronik queue create billing --topic orders --push-url http://localhost:3000/hook
     chronik queue create europe --topic orders --where 'json.region == "eu"' --rate-limit 100/1m`
 }
@@ -120,6 +121,9 @@ type QueueAlterCmd struct {
 	NoRateLimit     bool     `name:"no-rate-limit" xor:"rate-limit" help:"Remove the rate limit."`
 	NoTimeout       bool     `name:"no-timeout" xor:"timeout" help:"Remove the time limit of deliveries."`
 	NoMaxAge        bool     `name:"no-max-age" xor:"max-age" help:"Deliver jobs of any age."`
+	NoPriority      bool     `name:"no-priority" xor:"priority" help:"Deliver the topics in turn."`
+	NoLatestPerKey  bool     `name:"no-latest-per-key" xor:"latest-per-key" help:"Deliver every job of a key."`
+	NoResultTTL     bool     `name:"no-result-ttl" xor:"result-ttl" help:"Keep no results, and discard the existing results."`
 	NoHeaders       []string `name:"no-push-header" sep:"none" placeholder:"NAME" help:"Stop sending this header. Repeatable."`
 	NoAuthorization bool     `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
 	RotateSecret    bool     `name:"rotate-push-secret" xor:"secret" help:"Generate a new signing secret and print it."`
@@ -136,10 +140,14 @@ func (QueueAlterCmd) Help() string {
 that are added. A new --push-url discards the Authorization header and the custom headers unless
 you set them again. After the secret changes, requests are signed with both secrets for 24 hours.
 
+With a priority, --topic also sets the order of the topics. To turn the priority on for several
+topics, name them all, with the most urgent topic first.
+
 Examples:
 
     chronik queue alter workers --max-deliveries 10 --lock 2m
     chronik queue alter workers --pause
+    chronik queue alter reports --priority topics --topic urgent --topic bulk
     chronik queue alter billing --push-authorization-file authorization.txt
     chronik queue alter billing --push-header 'X-Tenant: acme' --no-push-header X-Debug
     chronik queue alter billing --rotate-push-secret`
@@ -153,6 +161,7 @@ func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	spec.Topics, spec.NoPush, spec.NoWhere, spec.NoRateLimit = c.Topics, c.NoPush, c.NoWhere, c.NoRateLimit
 	spec.NoTimeout, spec.NoMaxAge = c.NoTimeout, c.NoMaxAge
+	spec.NoPriority, spec.NoLatestPerKey, spec.NoResultTTL = c.NoPriority, c.NoLatestPerKey, c.NoResultTTL
 	if c.Pause || c.Resume {
 		spec.Paused = new(c.Pause)
 	}

@@ -28,6 +28,9 @@ type QueueFlags struct {
 	DeadLetterTopic   nonEmpty     `name:"dead-letter-topic" xor:"dead-letters" placeholder:"TOPIC" help:"Topic to copy dead records to."`
 	NoDeadLetters     bool         `name:"no-dead-letter-topic" xor:"dead-letters" help:"Do not copy dead records to a topic."`
 	Ordering          nonEmpty     `name:"ordering" placeholder:"none|key" help:"With key, a record is delivered only after earlier records with its key are done or dead."`
+	Priority          nonEmpty     `name:"priority" xor:"priority" placeholder:"none|topics" help:"With topics, the jobs of an earlier --topic are delivered first."`
+	LatestPerKey      bool         `name:"latest-per-key" xor:"latest-per-key" help:"Skip a waiting or delayed job once its key has a later job."`
+	ResultTTL         milliseconds `name:"result-ttl" xor:"result-ttl" placeholder:"DURATION" help:"Keep the result of each accepted job for this long."`
 	Where             nonEmpty     `name:"where" short:"w" xor:"where" placeholder:"EXPRESSION" help:"Deliver only records that match this CEL expression, such as 'json.total > 6000'."`
 	RateLimit         rateLimit    `name:"rate-limit" xor:"rate-limit" placeholder:"N/DURATION" help:"Limit of deliveries in the whole cluster, including retries, such as 10/s or 100/1m."`
 	PushURL           nonEmpty     `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
@@ -47,12 +50,16 @@ func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.Queu
 		From: string(f.From), LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
 		DeadLetterTopic: string(f.DeadLetterTopic), NoDeadLetters: f.NoDeadLetters, Ordering: string(f.Ordering), Where: string(f.Where),
 		TimeoutMs: int64(f.Timeout), MaxAgeMs: int64(f.MaxAge), StateFrom: string(f.StateFrom),
+		Priority: string(f.Priority), LatestPerKey: f.LatestPerKey, ResultTTLMs: int64(f.ResultTTL),
 	}
 	if f.RateLimit.Deliveries > 0 {
 		spec.RateLimit = new(client.RateLimit(f.RateLimit))
 	}
 	if f.Ordering != "" && f.Ordering != "none" && f.Ordering != "key" {
 		return spec, usagef("--ordering %q: use none or key", f.Ordering)
+	}
+	if f.Priority != "" && f.Priority != "none" && f.Priority != "topics" {
+		return spec, usagef("--priority %q: use none or topics", f.Priority)
 	}
 	if f.From != "" && f.From != "earliest" && f.From != "latest" {
 		t, err := when.Parse(spec.From, time.Now())

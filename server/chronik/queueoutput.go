@@ -70,6 +70,13 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 	field("dead-letter topic", *cmp.Or(q.DeadLetterTopic, new("-")))
 	field("dead-letter owner", printable(q.DeadLetterOwner))
 	field("ordering", q.Ordering)
+	field("priority", q.Priority)
+	if q.LatestPerKey {
+		field("latest per key", true)
+	}
+	if q.ResultTTLMs > 0 {
+		field("result ttl", milliseconds(q.ResultTTLMs).duration())
+	}
 	field("where", printable(q.Where))
 	field("filter error", printable(q.FilterError))
 	if r := q.RateLimit; r != nil {

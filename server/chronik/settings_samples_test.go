@@ -54,6 +54,7 @@ func queueSamples(t *testing.T, hook string) map[string]sample {
 		"backoff_ms":            {values: []any{[]int{2000, 3000}, []int{4000}}, flags: []string{"--backoff=2s,3s", "--backoff=4s"}},
 		"dead_letter_topic":     {values: []any{"dead-a", "dead-b"}, label: "dead-letter topic"},
 		"ordering":              {values: []any{"key", "none"}},
+		"priority":              {values: []any{"topics", nil}, flags: []string{"--priority=topics", "--no-priority"}},
 		"paused":                {flags: []string{"--paused", "--resume"}, label: "status", kept: true},
 		"where":                 {values: []any{"offset > 1", "offset > 2"}},
 		"rate_limit.deliveries": {values: []any{5, 6}, flags: []string{"--rate-limit=5/1m", "--rate-limit=6/1h"}, label: "rate limit", audit: "rate_limit", required: true},

@@ -22,6 +22,9 @@ type Queue struct {
 	DeadLetterTopic *string    `json:"dead_letter_topic"`           // nil: none, or the user may not describe it
 	DeadLetterOwner string     `json:"dead_letter_owner,omitempty"` // whose permission and quota apply to dead letters
 	Ordering        string     `json:"ordering"`                    // none or key
+	Priority        string     `json:"priority,omitempty"`          // "topics" if Topics are ordered, most urgent first
+	LatestPerKey    bool       `json:"latest_per_key,omitempty"`
+	ResultTTLMs     int64      `json:"result_ttl_ms,omitempty"` // 0: the queue keeps no results
 	Paused          bool       `json:"paused"`
 	Where           string     `json:"where,omitempty"`        // only matching records are delivered
 	FilterError     string     `json:"filter_error,omitempty"` // why Where fails on all recent records, or cannot be applied
@@ -91,6 +94,9 @@ type QueueSpec struct {
 	BackoffMs       []int64    `json:"backoff_ms,omitzero"` // empty but not nil: no backoff
 	DeadLetterTopic string     `json:"dead_letter_topic,omitempty"`
 	Ordering        string     `json:"ordering,omitempty"`
+	Priority        string     `json:"priority,omitempty"`       // "topics" delivers earlier Topics first, so set them too
+	LatestPerKey    bool       `json:"latest_per_key,omitempty"` // a waiting or delayed job is skipped once its key has a later job
+	ResultTTLMs     int64      `json:"result_ttl_ms,omitempty"`  // how long the results of jobs are kept
 	Paused          *bool      `json:"paused,omitempty"`
 	Where           string     `json:"where,omitempty"` // a search expression
 	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
@@ -98,12 +104,15 @@ type QueueSpec struct {
 	StateFrom       string     `json:"state_from,omitempty"`    // the queue whose state the added topics start with
 	ValidateOnly    bool       `json:"validate_only,omitempty"` // check the request, and change nothing
 
-	NoDeadLetters bool `json:"-"` // overrides DeadLetterTopic
-	NoPush        bool `json:"-"` // overrides Push
-	NoWhere       bool `json:"-"` // overrides Where
-	NoRateLimit   bool `json:"-"` // overrides RateLimit
-	NoTimeout     bool `json:"-"` // overrides TimeoutMs
-	NoMaxAge      bool `json:"-"` // overrides MaxAgeMs
+	NoDeadLetters  bool `json:"-"` // overrides DeadLetterTopic
+	NoPush         bool `json:"-"` // overrides Push
+	NoWhere        bool `json:"-"` // overrides Where
+	NoRateLimit    bool `json:"-"` // overrides RateLimit
+	NoTimeout      bool `json:"-"` // overrides TimeoutMs
+	NoMaxAge       bool `json:"-"` // overrides MaxAgeMs
+	NoPriority     bool `json:"-"` // overrides Priority
+	NoLatestPerKey bool `json:"-"` // overrides LatestPerKey
+	NoResultTTL    bool `json:"-"` // overrides ResultTTLMs
 }
 
 // PushSpec is the part of a QueueSpec that configures push delivery.
@@ -130,7 +139,8 @@ func (s QueueSpec) MarshalJSON() ([]byte, error) {
 	type fields QueueSpec
 	return marshalWithNulls(fields(s), map[string]bool{
 		"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush, "where": s.NoWhere, "rate_limit": s.NoRateLimit,
-		"timeout_ms": s.NoTimeout, "max_age_ms": s.NoMaxAge,
+		"timeout_ms": s.NoTimeout, "max_age_ms": s.NoMaxAge, "priority": s.NoPriority, "latest_per_key": s.NoLatestPerKey,
+		"result_ttl_ms": s.NoResultTTL,
 	})
 }
 

@@ -37,12 +37,15 @@ func queueOwners(q client.Queue) []string {
 
 func headerNames(p *client.QueuePush) []string { return *cmp.Or(p.HeaderNames, &[]string{}) }
 
-// planQueues plans a queue after those whose dead letters it reads, because they create those topics, and after
+// planQueues plans a queue after those whose dead letters or results it reads, because they create those topics, and after
 // those that copy its state, because it may lose their topics.
 func (p *planner) planQueues() {
 	writers, copiers := map[string][]int{}, map[string][]int{}
 	for i, q := range p.want.Queues {
 		writers[q.Spec.DeadLetterTopic] = append(writers[q.Spec.DeadLetterTopic], i)
+		if results := queue.ResultTopic(q.Name); q.Spec.ResultTTLMs > 0 {
+			writers[results] = append(writers[results], i)
+		}
 		if q.Spec.StateFrom != "" {
 			copiers[q.Spec.StateFrom] = append(copiers[q.Spec.StateFrom], i)
 		}
@@ -55,7 +58,7 @@ func (p *planner) planQueues() {
 			if !done && len(copiers[q.Name]) > 0 {
 				p.failf(q.At, "queue %s must change both before and after a queue that copies its state: use two runs", q.Name)
 			} else if !done {
-				p.failf(q.At, "other queues would return the dead letters of queue %s to it: change a dead_letter_topic", q.Name)
+				p.failf(q.At, "other queues would return the dead letters or results of queue %s to it: change a dead_letter_topic, or the topics", q.Name)
 			}
 			return
 		}
@@ -96,11 +99,14 @@ func (p *planner) planQueue(want manifest.Queue) {
 	}
 	before := queueEntry(have)
 	p.checkQueueTopics(before.Spec, want)
+	p.checkResultTopic(want)
 
 	spec := want.Spec
 	spec.Paused, spec.NoDeadLetters = pause(have.Paused, want.Paused), spec.DeadLetterTopic == ""
 	spec.NoTimeout, spec.NoMaxAge = spec.TimeoutMs == 0 && have.TimeoutMs != 0, spec.MaxAgeMs == 0 && have.MaxAgeMs != 0
 	spec.NoWhere, spec.NoRateLimit = spec.Where == "" && have.Where != "", spec.RateLimit == nil && have.RateLimit != nil
+	spec.NoPriority, spec.NoLatestPerKey = spec.Priority == "" && have.Priority != "", !spec.LatestPerKey && have.LatestPerKey
+	spec.NoResultTTL = spec.ResultTTLMs == 0 && have.ResultTTLMs != 0
 	spec.NoPush = want.Push == nil && have.Push != nil
 	newOwner := p.takeOver(have.NeedsOwner, queueOwners(have)...)
 	if spec.Where == have.Where && newOwner == nil {
@@ -176,9 +182,22 @@ func (p *planner) checkQueueTopics(before client.QueueSpec, want manifest.Queue)
 	}
 	configs := p.topics[dead]
 	if p.effective(configs).Compact || managedElsewhere(p.have.Topics[dead]) {
-		p.failf(want.At, "topic %s is compacted, internal or mirrored, so it cannot be the dead_letter_topic of queue %s", dead, want.Name)
+		p.failf(want.At, "topic %s is compacted, internal, mirrored or for results, so it cannot be the dead_letter_topic of queue %s", dead, want.Name)
 	}
 	p.topics[dead] = configs // the queue creates it
+}
+
+// checkResultTopic rejects a topic of the files that a queue needs. A node would notice it only after the run has created it.
+func (p *planner) checkResultTopic(want manifest.Queue) {
+	if want.Spec.ResultTTLMs == 0 {
+		return
+	}
+	name := queue.ResultTopic(want.Name)
+	if _, listed := p.topics[name]; !listed {
+		p.topics[name] = nil // the queue creates it
+	} else if _, exists := p.have.Topics[name]; !exists {
+		p.failf(want.At, "queue %s creates topic %s for its results: remove that topic from the files", want.Name, name)
+	}
 }
 
 func jobLoss(before, after client.QueueSpec) string {
@@ -193,6 +212,14 @@ func jobLoss(before, after client.QueueSpec) string {
 	}
 	if after.Where != "" && after.Where != before.Where {
 		reasons = append(reasons, "jobs that do not match the new where are skipped permanently, including those that wait now")
+	}
+	if after.LatestPerKey && !before.LatestPerKey {
+		reasons = append(reasons, "jobs whose key has a later job are skipped permanently, including those that wait now")
+	}
+	if after.ResultTTLMs == 0 && before.ResultTTLMs != 0 {
+		reasons = append(reasons, "the results of its jobs are discarded")
+	} else if after.ResultTTLMs < before.ResultTTLMs {
+		reasons = append(reasons, "results older than "+manifest.DurationText(after.ResultTTLMs)+" are discarded")
 	}
 	if after.DeadLetterTopic == "" && before.DeadLetterTopic != "" {
 		reasons = append(reasons, "dead jobs are no longer copied to a topic")

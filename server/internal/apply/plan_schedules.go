@@ -74,7 +74,7 @@ func (p *planner) checkRecord(s manifest.Schedule) {
 	hasID := len(r.Value) > 0 && r.Value[0] <= 1 || slices.ContainsFunc(r.Headers, func(h client.Header) bool { return h.Name == schema.ValueHeader })
 	switch {
 	case managedElsewhere(p.have.Topics[name]):
-		p.failf(s.At, "topic %s is internal or mirrored, so schedule %s cannot write to it", name, s.Name)
+		p.failf(s.At, "topic %s is internal, mirrored or for results, so schedule %s cannot write to it", name, s.Name)
 	case r.Partition != nil && partitions > 0 && *r.Partition >= partitions:
 		p.failf(s.At, "schedule %s has partition %d, but topic %s has the partitions 0 to %d", s.Name, *r.Partition, name, partitions-1)
 	case r.Key == nil && p.effective(configs).Compact:

@@ -35,7 +35,7 @@ func stateOf(m *manifest.Manifest) *State {
 		stored := client.Queue{
 			Name: q.Name, Topics: q.Spec.Topics, From: q.Spec.From, LockMs: q.Spec.LockMs, MaxAgeMs: q.Spec.MaxAgeMs, MaxLocked: q.Spec.MaxLocked,
 			MaxDeliveries: q.Spec.MaxDeliveries, BackoffMs: q.Spec.BackoffMs, DeadLetterTopic: &q.Spec.DeadLetterTopic, Ordering: "none", Paused: q.Paused,
-			Where: q.Spec.Where,
+			Where: q.Spec.Where, Priority: q.Spec.Priority, LatestPerKey: q.Spec.LatestPerKey, ResultTTLMs: q.Spec.ResultTTLMs,
 		}
 		if p := q.Push; p != nil {
 			stored.Push = &client.QueuePush{
@@ -134,6 +134,22 @@ func TestPlan(t *testing.T) {
 		{name: "new filter", have: queue(""), want: queue("where: key == 'a'"), steps: "update queue q!"},
 		{name: "other filter", have: queue("where: key == 'b'"), want: queue("where: key == 'a'"), steps: "update queue q!"},
 		{name: "no filter", have: queue("where: key == 'b'"), want: queue(""), steps: "update queue q"},
+		{name: "order without a priority", have: "queues: [{name: q, topics: [a, b]}]", want: "queues: [{name: q, topics: [b, a], priority: none}]"},
+		{
+			name: "order with a priority", have: "queues: [{name: q, topics: [a, b], priority: topics}]", steps: "update queue q",
+			want: "queues: [{name: q, topics: [b, a, b], priority: topics}]", says: "topics: [a, b] -> [b, a]",
+		},
+		{name: "latest per key", have: queue(""), want: queue("latest_per_key: true"), steps: "update queue q!"},
+		{name: "longer results", have: queue("result_ttl_ms: 1h"), want: queue("result_ttl_ms: 1d"), steps: "update queue q"},
+		{name: "shorter results", have: queue("result_ttl_ms: 1d"), want: queue("result_ttl_ms: 1h"), steps: "update queue q!"},
+		{name: "results end", have: queue("result_ttl_ms: 1d"), want: queue(""), steps: "update queue q!"},
+		{name: "prune results", have: topic("chronik.results: true"), want: "topics: []", prune: true},
+		{name: "declared results", have: topic("chronik.results: true"), want: a, fails: "has the results of a queue"},
+		{name: "topic in the way of results", have: a, want: "topics: [{name: q.results}]\n" + queue("result_ttl_ms: 1d"), fails: "for its results"},
+		{
+			name: "reader of results", have: a, want: "queues: [{name: r, topics: [q.results]}, {name: q, topics: [a], result_ttl_ms: 1d}]",
+			steps: "create queue q, create queue r",
+		},
 		{name: "dead letters end", have: queue(""), want: queue("dead_letter_topic: null"), steps: "update queue q!"},
 		{name: "same secret", have: hook("url: 'http://a', authorization_env: SET"), want: hook("url: 'http://a', authorization_env: SET")},
 		{name: "partitioner", have: topic("chronik.partitioner: crc32"), want: a, steps: "update topic a"},

@@ -24,8 +24,10 @@ const minInsync = "min.insync.replicas"
 
 const keysMove = "keys of the compacted topic move to other partitions, where their current values are not found"
 
-// managedElsewhere reports whether a topic belongs to the nodes or to a mirror.
-func managedElsewhere(t client.Topic) bool { return t.Internal || t.Configs[topicconfig.Mirror] != "" }
+// managedElsewhere reports whether a topic belongs to the nodes, to a mirror, or to a queue that keeps its results there.
+func managedElsewhere(t client.Topic) bool {
+	return t.Internal || t.Configs[topicconfig.Mirror] != "" || t.Configs[topicconfig.Results] == "true"
+}
 
 func topicEntry(t client.Topic) manifest.Topic {
 	return manifest.Topic{TopicSpec: client.TopicSpec{
@@ -49,6 +51,8 @@ func (p *planner) planTopics() {
 			p.noteUnknown(want.At, "subject", subject, subjects)
 		}
 		switch {
+		case have.Configs[topicconfig.Results] == "true" || want.Configs[topicconfig.Results] == "true":
+			p.failf(want.At, "topic %s has the results of a queue, which manages it: remove it from the files", want.Name)
 		case managedElsewhere(have) || !exists && domain.ReservedTopic(want.Name):
 			p.failf(want.At, "topic %s is internal or belongs to a mirror: remove it from the files", want.Name)
 		case have.ConfigsHidden:

@@ -31,11 +31,17 @@ func decodeQueue(o *object) {
 	q := Queue{At: o.at(o.node), Name: o.required("name", queue.CheckName), Paused: o.bool("paused")}
 	d := defaultQueue(q.Name)
 	q.Spec = client.QueueSpec{
-		Topics: o.names("topics"), From: o.start(), LockMs: o.millis("lock_ms", d.LockMs), TimeoutMs: o.millis("timeout_ms", 0),
+		Topics: o.orderedNames("topics"), From: o.start(), LockMs: o.millis("lock_ms", d.LockMs), TimeoutMs: o.millis("timeout_ms", 0),
 		MaxAgeMs: o.millis("max_age_ms", 0), MaxDeliveries: o.count("max_deliveries", 32, d.MaxDeliveries),
 		MaxLocked: o.count("max_locked", 32, d.MaxLocked), BackoffMs: d.BackoffMs, DeadLetterTopic: d.DeadLetterTopic,
 		Ordering: o.choice("ordering", "none", "key"), Where: strings.TrimSpace(o.string("where", "")),
-		StateFrom: strings.TrimSpace(o.string("state_from", "")),
+		StateFrom: strings.TrimSpace(o.string("state_from", "")), LatestPerKey: o.bool("latest_per_key"), ResultTTLMs: o.millis("result_ttl_ms", 0),
+	}
+	// As in a node's responses, the default priority is omitted, and only a priority gives the topics an order.
+	if o.choice("priority", "none", "topics") == "topics" {
+		q.Spec.Priority = "topics"
+	} else {
+		slices.Sort(q.Spec.Topics)
 	}
 	if len(q.Spec.Topics) == 0 {
 		o.failf(o.place("topics"), "a queue needs the field topics, with at least one name")
@@ -152,6 +158,7 @@ func (q *Queue) settings() *queue.Settings {
 	s := &queue.Settings{
 		Topics: q.Spec.Topics, Lock: duration(q.Spec.LockMs), Timeout: duration(q.Spec.TimeoutMs), MaxAge: duration(q.Spec.MaxAgeMs),
 		MaxDeliveries: q.Spec.MaxDeliveries, MaxLocked: q.Spec.MaxLocked, DeadLetterTopic: q.Spec.DeadLetterTopic, Where: q.Spec.Where,
+		ResultTTL: duration(q.Spec.ResultTTLMs),
 	}
 	for _, delay := range q.Spec.BackoffMs {
 		s.Backoff = append(s.Backoff, duration(delay))

@@ -158,6 +158,9 @@ func (q Queue) node() *yaml.Node {
 		m.text("dead_letter_topic", s.DeadLetterTopic, d.DeadLetterTopic)
 	}
 	m.text("ordering", s.Ordering, d.Ordering)
+	m.text("priority", s.Priority, "")
+	m.flag("latest_per_key", s.LatestPerKey)
+	m.millis("result_ttl_ms", s.ResultTTLMs, 0)
 	m.text("where", s.Where, "")
 	if s.RateLimit != nil {
 		limit := newMapping()

@@ -190,15 +190,23 @@ func (o *object) list(field string) []*yaml.Node {
 }
 
 // names returns a sorted list without duplicates.
-func (o *object) names(field string) (names []string) {
+func (o *object) names(field string) []string {
+	return slices.Sorted(slices.Values(o.orderedNames(field)))
+}
+
+// orderedNames keeps the first occurrence of each name.
+func (o *object) orderedNames(field string) (names []string) {
+	seen := map[string]bool{}
 	for _, n := range o.list(field) {
 		if n.Kind == yaml.ScalarNode && n.Value == "" {
 			o.failf(n, "%s has an empty entry", field)
 		}
-		names = append(names, o.text(n, "an entry of "+field))
+		if name := o.text(n, "an entry of "+field); !seen[name] {
+			seen[name] = true
+			names = append(names, name)
+		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }
 
 // entries returns a field that maps any names to values. It is empty if the field is missing.
