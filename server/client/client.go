@@ -6,6 +6,7 @@
 //   - Write with [TopicHandle.Write] or a [BatchProducer], and read with [TopicHandle.Read] or [TopicHandle.Follow].
 //   - Use the records of one key with [TopicHandle.Key].
 //   - Run jobs with [QueueHandle.Work], and consume as a group with [GroupHandle.Consume].
+//   - Get a job's result with [QueueHandle.Enqueue] and [JobHandle.Result].
 //
 // # Single requests
 //
@@ -14,7 +15,7 @@
 //   - Write with [Client.Append], [Client.AppendBatch] or [Client.Stream].
 //   - Read as a group member with [Client.Poll], without a group with [Client.Lines], or as stored batches with [Client.Fetch].
 //   - Process the records of a work queue with [Client.Receive] and [Client.Ack].
-//   - Look into a queue with [Client.Job], [Client.DeadLetters] and [Client.Attempts].
+//   - Look into a queue with [Client.Job], [Client.Jobs], [Client.DeadLetters] and [Client.Attempts].
 //   - Write a record at recurring times with [Client.PutSchedule].
 //   - Copy topics from another cluster with [Client.CreateMirror].
 //   - Register and look up schemas with [Client.Registry].

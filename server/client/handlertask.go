@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -19,14 +20,18 @@ const (
 
 // handlerTask runs the handler of Work.
 type handlerTask struct {
-	ctx    context.Context
-	record *QueueRecord
-	handle func(context.Context, *Delivery) error
-	stacks *stackDump
+	ctx      context.Context
+	record   *QueueRecord
+	handle   func(context.Context, *Delivery) error
+	stacks   *stackDump
+	marshal  func(any) ([]byte, error)
+	progress *progress // set by the worker before Wait
 
 	mu        sync.Mutex
 	goroutine []byte // the start of its stack trace while the handler runs
 	traceback string
+	result    []byte
+	resultErr error
 }
 
 // Wait implements Task.
@@ -50,7 +55,14 @@ func (t *handlerTask) Wait() (err error) {
 			err = context.Cause(t.ctx)
 		}
 	}()
-	return t.handle(t.ctx, &Delivery{Record: *r, Attempt: t.record.Delivery})
+	return t.handle(t.ctx, &Delivery{Record: *r, Attempt: t.record.Delivery, task: t})
+}
+
+// Result implements ResultTask.
+func (t *handlerTask) Result() (json.RawMessage, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.result, t.resultErr
 }
 
 func (t *handlerTask) set(goroutine []byte, traceback string) {

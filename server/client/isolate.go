@@ -22,7 +22,7 @@ func (w *worker) isolate(ctx context.Context, suspects []*QueueRecord) {
 	}
 	stopHolding := make([]func(), len(suspects))
 	for i, r := range suspects {
-		stopHolding[i] = w.locks.hold(ctx, r.Receipt, func(error) {}) // The start detects a lost lock.
+		stopHolding[i] = w.locks.hold(ctx, r.Receipt, newProgress(nil), func(error) {}) // The start detects a lost lock.
 	}
 	wait := w.drainWait
 	draining, cancel := context.WithTimeout(ctx, wait)

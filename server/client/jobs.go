@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,6 +20,10 @@ type JobID struct {
 
 func (id JobID) path(queue string) string {
 	return Path("queues", queue, "jobs", id.Topic, strconv.Itoa(int(id.Partition)), strconv.FormatInt(id.Offset, 10))
+}
+
+func (id JobID) position() string {
+	return (&Record{Topic: id.Topic, Partition: id.Partition, Offset: id.Offset}).position()
 }
 
 // Job is the state of one record in a queue.
@@ -38,16 +43,38 @@ type Job struct {
 	Worker    string           `json:"worker,omitempty"`
 	StartedAt time.Time        `json:"started_at,omitzero"`
 	Progress  *json.RawMessage `json:"progress,omitempty"`
-	// Result is nil unless an accepted job has a result other than null. ResultError says why its result is missing.
+	// Result is the JSON of an accepted job's result, which can be null. If it is nil although the queue keeps results,
+	// ResultError says why. A list of jobs has neither.
 	Result      *json.RawMessage `json:"result,omitempty"`
 	ResultError string           `json:"result_error,omitempty"`
 	// Record is set only in a list of jobs, if the record can still be read.
 	Record *GroupRecord `json:"record,omitempty"`
 }
 
+// Ended reports whether the job is no longer waiting, delayed or locked.
+func (j Job) Ended() bool { return j.State != "waiting" && j.State != "delayed" && j.State != "locked" }
+
 // Job returns what has happened to one record in a queue.
 func (c *Client) Job(ctx context.Context, queue string, id JobID) (Job, error) {
-	return callFor[Job](ctx, c, http.MethodGet, id.path(queue), nil)
+	return c.AwaitJob(ctx, queue, id, 0)
+}
+
+// AwaitJob is Job after the job has ended, or after wait, which is at most a minute. A node that shuts down responds
+// sooner. [JobHandle.Wait] waits for any time, and through failovers.
+func (c *Client) AwaitJob(ctx context.Context, queue string, id JobID, wait time.Duration) (Job, error) {
+	path := id.path(queue)
+	if wait > 0 {
+		path += fmt.Sprintf("?wait=%dms", wait.Milliseconds())
+	}
+	var response struct {
+		Job
+		Result json.RawMessage `json:"result"` // Job's pointer would be nil for null too.
+	}
+	err := c.Call(ctx, http.MethodGet, path, nil, &response)
+	if response.Result != nil {
+		response.Job.Result = &response.Result
+	}
+	return response.Job, err
 }
 
 // CancelJob keeps a waiting, delayed, locked or dead job from being delivered again. It is safe to retry.
@@ -85,24 +112,84 @@ func (f SearchFailures) plus(later SearchFailures) SearchFailures {
 
 // DeadLetters calls each for the jobs that are dead now, newest first, with their records.
 func (c *Client) DeadLetters(ctx context.Context, queue string, q DeadLetterQuery, each func(Job) error) (SearchFailures, error) {
+	return c.eachJob(ctx, Path("queues", queue, "dead-letters"), JobQuery{Where: q.Where, Value: q.Value, Limit: q.Limit}, each)
+}
+
+// JobQuery selects the jobs of a list. The zero value selects all that are waiting, delayed or locked.
+type JobQuery struct {
+	State string // waiting, delayed, locked, retrying or dead
+	Where string // a search expression
+	Value string // ValueDecoded, or empty for the stored bytes
+	Limit int64  // 0: no limit
+}
+
+// Jobs calls each for the selected jobs, with their records: one partition after another, each from its oldest job.
+// Dead jobs come in the order of [Client.DeadLetters].
+func (c *Client) Jobs(ctx context.Context, queue string, q JobQuery, each func(Job) error) (SearchFailures, error) {
+	return c.eachJob(ctx, Path("queues", queue, "jobs"), q, each)
+}
+
+func (c *Client) eachJob(ctx context.Context, path string, q JobQuery, each func(Job) error) (SearchFailures, error) {
 	type page struct {
 		SearchFailures
 		Jobs []Job  `json:"jobs"`
 		Next string `json:"next_page_token"`
 	}
 	query := url.Values{}
-	if q.Where != "" {
-		query.Set("where", q.Where)
-	}
-	if q.Value != "" {
-		query.Set("value", q.Value)
+	for name, value := range map[string]string{"state": q.State, "where": q.Where, "value": q.Value} {
+		if value != "" {
+			query.Set(name, value)
+		}
 	}
 	var all SearchFailures
-	err := eachUpTo(ctx, c, Path("queues", queue, "dead-letters"), query, q.Limit, func(p page) ([]Job, string) {
+	err := eachUpTo(ctx, c, path, query, q.Limit, func(p page) ([]Job, string) {
 		all = all.plus(p.SearchFailures)
 		return p.Jobs, p.Next
 	}, each)
 	return all, err
+}
+
+// JobSelection selects the jobs to change: set Jobs, or State and Where, or All. The zero value is an error. State and
+// Where are pointers, so that an empty text is an error too instead of no restriction.
+type JobSelection struct {
+	Jobs  []JobID `json:"jobs,omitzero"`   // 1 to 1,000; if one of them does not exist, nothing changes
+	State *string `json:"state,omitempty"` // as in JobQuery
+	Where *string `json:"where,omitempty"`
+	All   bool    `json:"-"`
+}
+
+// CancelJobs cancels the selected jobs, and returns their number. Without a State, it omits dead jobs that Jobs does not
+// name. A long search takes several requests, so the number can be positive with an error too.
+func (c *Client) CancelJobs(ctx context.Context, queue string, s JobSelection) (int64, SearchFailures, error) {
+	return c.changeJobs(ctx, Path("queues", queue, "cancel"), s)
+}
+
+// DeliverJobsNow ends the delay or the backoff of the selected jobs, and returns their number as CancelJobs does. State
+// can be delayed or retrying.
+func (c *Client) DeliverJobsNow(ctx context.Context, queue string, s JobSelection) (int64, SearchFailures, error) {
+	return c.changeJobs(ctx, Path("queues", queue, "deliver-now"), s)
+}
+
+func (c *Client) changeJobs(ctx context.Context, path string, s JobSelection) (total int64, skipped SearchFailures, err error) {
+	if restricted := s.Jobs != nil || s.State != nil || s.Where != nil; restricted == s.All {
+		return 0, skipped, fmt.Errorf("%w: select jobs either with Jobs, State or Where, or with All", ErrArgument)
+	}
+	request := struct {
+		JobSelection
+		PageToken string `json:"page_token,omitempty"`
+	}{JobSelection: s}
+	for {
+		response, err := callFor[struct {
+			SearchFailures
+			Changed int64  `json:"changed"`
+			Next    string `json:"next_page_token"`
+		}](ctx, c, http.MethodPost, path, request)
+		total, skipped = total+response.Changed, skipped.plus(response.SearchFailures)
+		if err != nil || response.Next == "" {
+			return total, skipped, err
+		}
+		request.PageToken = response.Next
+	}
 }
 
 // RedriveJobs delivers 1 to 1,000 dead jobs again, and returns the number that were still dead. If one of them is not dead

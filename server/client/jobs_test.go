@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // scripted returns a client of a server that sends responses in order, and then fails. requests returns what it has received.
@@ -110,4 +111,48 @@ func TestScheduleRecordJSON(t *testing.T) {
 			t.Errorf("%s is decoded as %+v, %v", got, decoded, err)
 		}
 	}
+}
+
+func TestChangesOfJobsFollowPageTokens(t *testing.T) {
+	c, requests := scripted(t, `{"changed":2,"next_page_token":"a"}`, `{"changed":0,"failed":1,"next_page_token":"b"}`, `{"changed":3}`)
+	n, skipped, err := c.CancelJobs(t.Context(), "q", JobSelection{State: new("delayed"), Where: new("true")})
+	const last = `POST /v1/queues/q/cancel {"state":"delayed","where":"true","page_token":"b"}`
+	if got := requests(); err != nil || n != 5 || skipped.Failed != 1 || len(got) != 3 || got[2] != last {
+		t.Errorf("%d, %+v, %v after %q", n, skipped, err, got)
+	}
+}
+
+func TestListAndChangeJobs(t *testing.T) {
+	q, topic := testQueue(t, AppOptions{}, QueueSpec{})
+	c, ctx := q.app.client, t.Context()
+	for n := range 4 {
+		enqueue(t, q, topic, Message{Value: n, Delay: time.Hour})
+	}
+	expect := func(query JobQuery, want ...int64) {
+		t.Helper()
+		var got []int64
+		_, err := c.Jobs(ctx, q.name, query, func(j Job) error {
+			got = append(got, j.Record.Offset)
+			return nil
+		})
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%+v: %v, %v; want %v", query, got, err, want)
+		}
+	}
+	for _, mistake := range []JobSelection{
+		{}, {Jobs: []JobID{}}, {Where: new("")}, {State: new("")}, {State: new("delayed"), Where: new("")}, {All: true, Where: new("false")},
+	} {
+		if n, _, err := c.CancelJobs(ctx, q.name, mistake); err == nil || n != 0 {
+			t.Errorf("%+v has canceled %d jobs: %v", mistake, n, err)
+		}
+	}
+	expect(JobQuery{State: "delayed", Where: "offset > 0", Limit: 2}, 1, 2)
+	if n, _, err := c.DeliverJobsNow(ctx, q.name, JobSelection{Where: new("offset >= 2")}); err != nil || n != 2 {
+		t.Errorf("%d jobs are due: %v", n, err)
+	}
+	expect(JobQuery{State: "waiting"}, 2, 3)
+	if n, _, err := c.CancelJobs(ctx, q.name, JobSelection{All: true}); err != nil || n != 4 {
+		t.Errorf("%d jobs are canceled: %v", n, err)
+	}
+	expect(JobQuery{})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +17,8 @@ import (
 const (
 	// renewalsPerLock leaves time for retries before a lock expires.
 	renewalsPerLock = 3
+	// progressDelay is how long progress waits for its renewal. It limits their rate, and spares short jobs the request.
+	progressDelay = 250 * time.Millisecond
 	// minAckRetry outlasts a leader election, because an acknowledgment that fails wastes a finished job.
 	minAckRetry = 6 * time.Second
 	// oldNodeTime is how long a worker omits the fields that a node of 0.4.0 has rejected.
@@ -31,6 +34,11 @@ var (
 	errLockExpired = errors.New("it expired, or the partition has a new leader")
 	errOldNode     = errors.New("a node of an earlier release cannot postpone jobs, so this delivery counts as failed")
 )
+
+// rejectedResult is a node's reason for accepting a job without its result.
+type rejectedResult string
+
+func (r rejectedResult) Error() string { return string(r) }
 
 // locks takes, renews and ends the locks of one worker. Each acknowledgment has its own request.
 type locks struct {
@@ -55,6 +63,11 @@ func (l *locks) compatibly(send func(old bool) error) error {
 }
 
 func isOldNode(err error) bool { return isCode(err, "unknown_field") }
+
+// isRejectedBody reports whether a node or a proxy has rejected a request for its content or size.
+func isRejectedBody(err error) bool {
+	return IsStatus(err, http.StatusBadRequest) || IsStatus(err, http.StatusRequestEntityTooLarge)
+}
 
 func (l *locks) receive(ctx context.Context, request Receive) ([]QueueRecord, error) {
 	inFlight, cancel := withGrace(ctx, receiveGrace)
@@ -90,7 +103,7 @@ func logWarnings(warnings []string) {
 }
 
 // hold renews a lock until stop is called, and calls lost if that fails.
-func (l *locks) hold(ctx context.Context, receipt string, lost func(error)) (stop func()) {
+func (l *locks) hold(ctx context.Context, receipt string, reports *progress, lost func(error)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
@@ -99,7 +112,7 @@ func (l *locks) hold(ctx context.Context, receipt string, lost func(error)) (sto
 		}
 	})
 	renewer.Go(func() {
-		if err := l.renew(ctx, receipt); ctx.Err() == nil {
+		if err := l.renew(ctx, receipt, reports); ctx.Err() == nil {
 			lost(fmt.Errorf("%w: %w", ErrLockLost, err))
 		}
 	})
@@ -124,14 +137,27 @@ func isRestarting(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || isCode(err, "shutting_down") || isCode(err, "not_ready")
 }
 
-// renew extends a lock until ctx ends or the lock is lost.
-func (l *locks) renew(ctx context.Context, receipt string) error {
-	acks := Acks{Renew: []Renew{{Receipt: receipt, LockMs: l.duration.Milliseconds()}}}
+// renew extends a lock until ctx ends or the lock is lost. Each renewal has the latest progress, because a new leader lacks it.
+func (l *locks) renew(ctx context.Context, receipt string, reports *progress) error {
 	for renewed := time.Now(); ; renewed = time.Now() {
-		if !retry.Sleep(ctx, l.duration/renewalsPerLock) {
+		due := renewed.Add(l.duration / renewalsPerLock)
+		select {
+		case <-reports.changed:
+			retry.Sleep(ctx, min(progressDelay, time.Until(due)))
+		case <-time.After(time.Until(due)):
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := l.renewBy(ctx, acks, renewed.Add(l.duration)); err != nil {
+		renewal := []Renew{{Receipt: receipt, LockMs: l.duration.Milliseconds(), Progress: reports.take()}}
+		err := l.renewBy(ctx, Acks{Renew: renewal}, renewed.Add(l.duration))
+		if renewal[0].Progress != nil && isRejectedBody(err) { // A node of an earlier release must not cost the job its lock.
+			reports.rejected(err)
+			reports, renewal[0].Progress = newProgress(nil), nil
+			err = l.renewBy(ctx, Acks{Renew: renewal}, renewed.Add(l.duration))
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -171,6 +197,14 @@ func (l *locks) settle(ctx context.Context, receipt string, r *JobResult) error 
 		return l.ack(ctx, r.acks(receipt, old))
 	}
 	err := l.compatibly(send)
+	if r.result != nil && isRejectedBody(err) { // A proxy may have a lower limit, and the job must not run again for that.
+		r.result = &Acceptance{Receipt: receipt, ResultError: shorten("the request with the result was rejected: " + err.Error())}
+		err = l.compatibly(send)
+	}
+	if reason, ok := errors.AsType[rejectedResult](err); ok {
+		r.resultError = string(reason)
+		return nil
+	}
 	if p, ok := errors.AsType[*Problem](err); ok && p.Code != "" && !p.Retryable && r.delayMs != nil {
 		r.Outcome, r.delayMs, r.Err = JobReleased, nil, fmt.Errorf("%w, but the delay was rejected: %w", r.Err, err)
 		err = l.compatibly(send)
@@ -185,6 +219,9 @@ func (r *JobResult) acks(receipt string, old bool) Acks {
 	}
 	switch r.Outcome {
 	case JobAccepted:
+		if r.result != nil {
+			return Acks{AcceptResults: []Acceptance{*r.result}}
+		}
 		return Acks{Accept: []string{receipt}}
 	case JobPostponed:
 		return Acks{Postpone: []Postponement{{Receipt: receipt, DelayMs: *r.delayMs}}}
@@ -213,7 +250,7 @@ func (l *locks) ack(ctx context.Context, acks Acks) error {
 
 // ackObserved is ack, and passes the error of each failed request to failed.
 func (l *locks) ackObserved(ctx context.Context, acks Acks, failed func(error)) error {
-	var expired bool
+	var result AckResult
 	err := l.retrier.doFor(ctx, max(l.retrier.For, minAckRetry), func(context.Context) error {
 		attempt := ctx
 		if len(acks.Renew) > 0 { // A node that hangs must leave time to try another.
@@ -229,14 +266,17 @@ func (l *locks) ackObserved(ctx context.Context, acks Acks, failed func(error)) 
 		case len(results) != 1:
 			return fmt.Errorf("the response has %d results for one receipt", len(results))
 		}
-		expired = results[0].Status == AckExpired
-		if !expired && results[0].Error != nil {
-			return results[0].Error
+		result = results[0]
+		if result.Status != AckExpired && result.Error != nil {
+			return result.Error
 		}
 		return nil
 	})
-	if expired {
+	switch result.Status {
+	case AckExpired:
 		return errLockExpired
+	case AckResultRejected:
+		return rejectedResult(result.ResultError)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func TestWorkerKeepsItsLockIfARenewalHangs(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		w := &locks{duration: 15 * time.Second, retrier: &Retrier{Client: api, For: time.Hour}}
-		if err := w.renew(ctx, "receipt"); ctx.Err() == nil {
+		if err := w.renew(ctx, "receipt", newProgress(nil)); ctx.Err() == nil {
 			t.Error(err)
 		}
 	})
@@ -81,7 +81,7 @@ func TestLockOutlastsItsDeadlineOnlyWhileASingleNodeRestarts(t *testing.T) {
 				}))
 				var lost atomic.Bool
 				w := &locks{duration: 30 * time.Second, retrier: &Retrier{Client: api, For: time.Minute}}
-				stop := w.hold(t.Context(), "receipt", func(error) { lost.Store(true) })
+				stop := w.hold(t.Context(), "receipt", newProgress(nil), func(error) { lost.Store(true) })
 				time.Sleep(3 * time.Minute)
 				stop()
 				if lost.Load() != tc.lost {
@@ -116,7 +116,7 @@ func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {
 					return AckOK
 				}))
 				w := &locks{duration: lock, retrier: &Retrier{Client: api, For: time.Hour}}
-				err = w.renew(t.Context(), "receipt")
+				err = w.renew(t.Context(), "receipt", newProgress(nil))
 				if time.Since(start) != tc.lostAt || renewals != 10 || errors.Is(err, errLockExpired) != (tc.then != "") {
 					t.Errorf("lost after %v and %d renewals: %v", time.Since(start), renewals, err)
 				}

@@ -3,9 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"time"
 )
 
@@ -14,6 +16,8 @@ var (
 	ErrJobTimeout = errors.New("the handler exceeded its time limit")
 	ErrLockLost   = errors.New("the lock was lost")
 	ErrAborted    = errors.New("the worker was stopped")
+	// ErrShutdown is the ErrAborted of [WorkOptions.ShutdownTimeout].
+	ErrShutdown = fmt.Errorf("%w at its shutdown timeout", ErrAborted)
 )
 
 // ErrHungHandlers ends a worker with too many handlers that ignore their canceled context.
@@ -54,6 +58,11 @@ type WorkOptions struct {
 	Decode bool
 	// UntilEmpty ends the worker when the queue has no waiting, locked or delayed jobs.
 	UntilEmpty bool
+	// ShutdownTimeout is how long the running jobs may continue once the worker stops. They are then canceled, and returned
+	// without counting their deliveries. By default, there is no limit.
+	ShutdownTimeout time.Duration
+	// Name identifies the worker in its jobs and in [QueueActivity], in up to 128 bytes. The default is HOSTNAME:PID.
+	Name string
 	// Abort stops the worker when it ends, cancels the running jobs and returns them without counting their deliveries.
 	Abort context.Context
 	// OnResult is called concurrently, after each job that has run. The default passes failures to OnError.
@@ -66,6 +75,8 @@ type WorkOptions struct {
 type Delivery struct {
 	Record
 	Attempt int // 1 for the first
+
+	task *handlerTask
 }
 
 // Values of JobResult.Outcome.
@@ -86,8 +97,10 @@ type JobResult struct {
 	// LockLost means that the queue may not have the outcome, so the job may run again.
 	LockLost bool
 
-	delayMs   *int64
-	traceback string
+	delayMs     *int64
+	traceback   string
+	result      *Acceptance // nil unless the job is accepted and its queue keeps results
+	resultError string      // why the job was accepted without its result
 }
 
 // Work calls handle for each job, and renews the job's lock meanwhile. Delivery is at least once.
@@ -95,12 +108,14 @@ type JobResult struct {
 // If handle returns nil, the job is accepted. After an error or a panic, it is retried with the queue's backoff; see
 // also [Postpone], [ReleaseJob] and [RejectJob]. Its context is canceled at the time limit and if the lock is lost, and
 // its result is then ignored. At the time limit, the next job starts even if handle does not return.
+// handle can call [Delivery.SetResult] and [Delivery.SetProgress].
 //
-// When ctx ends, Work finishes the running jobs and returns nil. A permanent error, such as a revoked token, ends it too.
+// When ctx ends, Work finishes the running jobs, for at most ShutdownTimeout, and returns nil. A permanent error, such as a
+// revoked token, ends it too.
 func (q *QueueHandle) Work(ctx context.Context, o WorkOptions, handle func(context.Context, *Delivery) error) error {
 	stacks := new(stackDump)
 	return q.RunTasks(ctx, o, func(ctx context.Context, r *QueueRecord) (Task, error) {
-		return &handlerTask{ctx: ctx, record: r, handle: handle, stacks: stacks}, nil
+		return &handlerTask{ctx: ctx, record: r, handle: handle, stacks: stacks, marshal: q.app.options.Marshal}, nil
 	})
 }
 
@@ -112,11 +127,27 @@ type Task interface {
 	Traceback() string
 }
 
+// ResultTask is a Task that gives its job a result.
+type ResultTask interface {
+	Task
+	// Result returns JSON, or nothing for null. It is called after Wait has returned nil, if the record has MaxResultBytes.
+	// The job is accepted even after an error, which then explains why it has no result.
+	Result() (json.RawMessage, error)
+}
+
 // RunTasks is Work for jobs that run elsewhere, such as in processes. It calls start for one job at a time, in the order
 // of delivery. If start fails, its job is released, and the worker ends with that error.
 func (q *QueueHandle) RunTasks(ctx context.Context, o WorkOptions, start func(context.Context, *QueueRecord) (Task, error)) error {
-	if o.Concurrency < 0 || o.Timeout != 0 && o.Timeout < time.Millisecond || o.Lock != 0 && o.Lock < time.Millisecond {
-		return fmt.Errorf("%w: Concurrency must not be negative, and Timeout and Lock are durations such as 30*time.Second", ErrArgument)
+	invalid := func(d time.Duration) bool { return d < 0 || lacksUnit(d) }
+	if o.Concurrency < 0 || invalid(o.Timeout) || invalid(o.Lock) || invalid(o.ShutdownTimeout) {
+		return fmt.Errorf("%w: Concurrency must not be negative, and Timeout, Lock and ShutdownTimeout are durations such as 30*time.Second", ErrArgument)
+	}
+	if !isHeaderText(o.Name) {
+		return fmt.Errorf("%w: the worker's name %q has a control character", ErrArgument, o.Name)
+	}
+	if o.Name == "" {
+		host, _ := os.Hostname() // Without it, the process id still tells workers apart.
+		o.Name = fmt.Sprintf("%.100s:%d", host, os.Getpid())
 	}
 	o.Concurrency = max(o.Concurrency, 1)
 	w := &worker{

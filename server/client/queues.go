@@ -177,6 +177,31 @@ func (c *Client) Queue(ctx context.Context, name string) (Queue, error) {
 	return callFor[Queue](ctx, c, http.MethodGet, Path("queues", name), nil)
 }
 
+// QueueActivity has the workers of a queue and its recent throughput. A node that restarts loses its part of the history.
+type QueueActivity struct {
+	Workers    []QueueWorker `json:"workers"`
+	History    []QueueMinute `json:"history"`              // the last hour, oldest first
+	Incomplete bool          `json:"incomplete,omitempty"` // a node did not respond
+}
+
+// QueueWorker is a worker that holds jobs, or has recently asked for a job.
+type QueueWorker struct {
+	Name   string `json:"name"` // untrusted
+	Locked int64  `json:"locked"`
+}
+
+// QueueMinute counts the jobs that were accepted, and the deliveries that failed, in the minute from Time.
+type QueueMinute struct {
+	Time      time.Time `json:"time"`
+	Completed int64     `json:"completed"`
+	Failed    int64     `json:"failed"`
+}
+
+// QueueActivity returns the workers of a queue and its recent throughput.
+func (c *Client) QueueActivity(ctx context.Context, name string) (QueueActivity, error) {
+	return callFor[QueueActivity](ctx, c, http.MethodGet, Path("queues", name, "activity"), nil)
+}
+
 // CreateQueue creates a queue. If it exists, nothing changes and the error is a [*Problem] with the code queue_exists.
 func (c *Client) CreateQueue(ctx context.Context, name string, spec QueueSpec) (q Queue, err error) {
 	header := http.Header{"Content-Type": {"application/json"}, "If-None-Match": {"*"}}

@@ -1,8 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -16,6 +19,10 @@ const (
 	ackPause    = 100 * time.Millisecond
 	// ackTimeout limits one attempt, so that a node that hangs is replaced.
 	ackTimeout = 15 * time.Second
+	// ackBytes limits a request with results. It is below the 1 MiB that proxies allow by default.
+	ackBytes = 1_000_000
+	// acceptanceOverhead covers the names and the punctuation of an Acceptance.
+	acceptanceOverhead = 48
 )
 
 // Receive is a request for records of a queue.
@@ -26,7 +33,8 @@ type Receive struct {
 	LockMs  int64    `json:"lock_ms,omitempty"` // 0: the queue's
 	Value   string   `json:"value,omitempty"`   // ValueDecoded, or empty for the stored bytes
 	Isolate bool     `json:"isolate,omitempty"` // the caller handles QueueRecord.Alone
-	Acks             // applied first
+	Worker  string   `json:"-"`                 // the name that jobs and QueueActivity show; default: the client's IP address
+	Acks             // applied first, in the same request, so send many large results with Client.Ack instead
 }
 
 // Received is the response to a Receive.
@@ -45,6 +53,8 @@ type QueueRecord struct {
 	Delivery  int    `json:"delivery"` // 1 for the first
 	Receipt   string `json:"receipt"`
 	TimeoutMs int64  `json:"timeout_ms,omitempty"` // the queue's time limit, if it has one
+	// MaxResultBytes limits the JSON of the job's result. It is 0 if the queue keeps no results.
+	MaxResultBytes int `json:"max_result_bytes,omitempty"`
 	// Alone marks a job that may have crashed a worker. Finish all other jobs, and send Renew.Start before you run it.
 	Alone bool `json:"alone,omitempty"`
 }
@@ -56,6 +66,8 @@ type Acks struct {
 	Reject   []Reject       `json:"reject,omitempty"`
 	Renew    []Renew        `json:"renew,omitempty"`
 	Postpone []Postponement `json:"postpone,omitempty"`
+	// AcceptResults is only for records that have MaxResultBytes.
+	AcceptResults []Acceptance `json:"accept_results,omitempty"`
 }
 
 // Postponement returns a record to its queue without counting the delivery.
@@ -84,19 +96,24 @@ type Renew struct {
 	Receipt string `json:"receipt"`
 	LockMs  int64  `json:"lock_ms,omitempty"` // 0: the queue's
 	Start   bool   `json:"start,omitempty"`   // see QueueRecord.Alone
+	// Progress is up to 1 KiB of JSON. A new leader forgets it, so repeat it. The pointer keeps the struct comparable.
+	Progress *json.RawMessage `json:"progress,omitempty"`
 }
 
 // Values of AckResult.Status. With any other, AckResult.Error is set.
 const (
 	AckOK      = "ok"
 	AckExpired = "expired" // the sender no longer holds the record
+	// AckResultRejected means that the record is accepted, but without its result.
+	AckResultRejected = "result_rejected"
 )
 
 // AckResult is the result of one acknowledgment.
 type AckResult struct {
-	Receipt string   `json:"receipt"`
-	Status  string   `json:"status"`
-	Error   *Problem `json:"error,omitempty"`
+	Receipt     string   `json:"receipt"`
+	Status      string   `json:"status"`
+	Error       *Problem `json:"error,omitempty"`
+	ResultError string   `json:"result_error,omitempty"` // the reason for AckResultRejected
 }
 
 // Receive locks records of a queue and returns them. It is not retried, because the records of a lost response stay
@@ -104,13 +121,69 @@ type AckResult struct {
 func (c *Client) Receive(ctx context.Context, queue string, r Receive) (Received, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(r.WaitMs)*time.Millisecond+time.Minute)
 	defer cancel()
-	return callFor[Received](ctx, c, http.MethodPost, Path("queues", queue, "receive"), r)
+	var response Received
+	err := c.postAsWorker(ctx, Path("queues", queue, "receive"), r.Worker, r, &response)
+	return response, err
+}
+
+// postAsWorker does not escape HTML, which would enlarge results and progress after their size was checked.
+func (c *Client) postAsWorker(ctx context.Context, path, worker string, in, out any) error {
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(in); err != nil {
+		return fmt.Errorf("%w: encode POST %s: %w", ErrArgument, path, err)
+	}
+	header := http.Header{"Content-Type": {"application/json"}}
+	if worker != "" {
+		header.Set("Log-Worker", worker)
+	}
+	return c.exchange(ctx, http.MethodPost, path, header, bytes.NewReader(bytes.TrimSpace(body.Bytes())), out)
 }
 
 // Ack applies acknowledgments and returns the result of each. They are safe to send twice, so those that fail because a
 // node or partition is unavailable are retried at other nodes for a few seconds. An error means that there are no results.
 // If the response to a release or a rejection was lost, its retry may report AckExpired.
+//
+// AcceptResults take as many requests as their size requires. If a later request fails, the results from there on have its error.
 func (c *Client) Ack(ctx context.Context, queue string, acks Acks) ([]AckResult, error) {
+	var results []AckResult
+	for rest := acks.AcceptResults; ; acks = (Acks{}) {
+		acks.AcceptResults = firstRequest(rest)
+		latest, err := c.ackWithRetries(ctx, queue, acks)
+		if err != nil && results == nil {
+			return nil, err
+		}
+		if err != nil {
+			problem, isProblem := errors.AsType[*Problem](err)
+			if !isProblem {
+				problem = &Problem{Detail: err.Error(), Retryable: isUnavailable(err), Outcome: "unknown"}
+			}
+			for _, a := range rest {
+				results = append(results, AckResult{Receipt: a.Receipt, Status: "error", Error: problem})
+			}
+			return results, nil
+		}
+		results, rest = append(results, latest...), rest[len(acks.AcceptResults):]
+		if len(rest) == 0 {
+			return results, nil
+		}
+	}
+}
+
+// firstRequest returns the acceptances that fit into one request, and at least the first.
+func firstRequest(all []Acceptance) []Acceptance {
+	size := 0
+	for i, a := range all {
+		size += acceptanceOverhead + len(a.Receipt) + len(a.Result) + len(a.ResultError)
+		if i > 0 && size > ackBytes {
+			return all[:i]
+		}
+	}
+	return all
+}
+
+func (c *Client) ackWithRetries(ctx context.Context, queue string, acks Acks) ([]AckResult, error) {
 	var results []AckResult
 	for attempt := range ackAttempts {
 		at := c.Server()
@@ -118,7 +191,7 @@ func (c *Client) Ack(ctx context.Context, queue string, acks Acks) ([]AckResult,
 		if err == nil {
 			results = mergeResults(results, latest)
 			acks = acks.unavailable(latest)
-			if len(acks.Accept)+len(acks.Release)+len(acks.Reject)+len(acks.Renew)+len(acks.Postpone) == 0 {
+			if len(acks.Accept)+len(acks.Release)+len(acks.Reject)+len(acks.Renew)+len(acks.Postpone)+len(acks.AcceptResults) == 0 {
 				break
 			}
 		}
@@ -138,7 +211,7 @@ func (c *Client) ackOnce(ctx context.Context, queue string, acks Acks) ([]AckRes
 	var response struct {
 		Results []AckResult `json:"results"`
 	}
-	err := c.Call(ctx, http.MethodPost, Path("queues", queue, "ack"), acks, &response)
+	err := c.postAsWorker(ctx, Path("queues", queue, "ack"), "", acks, &response)
 	return response.Results, err
 }
 
@@ -152,7 +225,7 @@ func isUnavailable(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status >= http.StatusInternalServerError && (p.Retryable || p.Code == "")
 	}
-	return !errors.Is(err, ErrUntrusted) && !errors.Is(err, ErrPlaintext) && !errors.Is(err, ErrNoTLS)
+	return !errors.Is(err, ErrUntrusted) && !errors.Is(err, ErrPlaintext) && !errors.Is(err, ErrNoTLS) && !errors.Is(err, ErrArgument)
 }
 
 // unavailable returns the acknowledgments whose results call for a retry.
@@ -164,11 +237,12 @@ func (a Acks) unavailable(results []AckResult) Acks {
 		}
 	}
 	return Acks{
-		Accept:   slices.DeleteFunc(slices.Clone(a.Accept), func(receipt string) bool { return !retry[receipt] }),
-		Release:  slices.DeleteFunc(slices.Clone(a.Release), func(r Release) bool { return !retry[r.Receipt] }),
-		Reject:   slices.DeleteFunc(slices.Clone(a.Reject), func(r Reject) bool { return !retry[r.Receipt] }),
-		Renew:    slices.DeleteFunc(slices.Clone(a.Renew), func(r Renew) bool { return !retry[r.Receipt] }),
-		Postpone: slices.DeleteFunc(slices.Clone(a.Postpone), func(p Postponement) bool { return !retry[p.Receipt] }),
+		Accept:        slices.DeleteFunc(slices.Clone(a.Accept), func(receipt string) bool { return !retry[receipt] }),
+		Release:       slices.DeleteFunc(slices.Clone(a.Release), func(r Release) bool { return !retry[r.Receipt] }),
+		Reject:        slices.DeleteFunc(slices.Clone(a.Reject), func(r Reject) bool { return !retry[r.Receipt] }),
+		Renew:         slices.DeleteFunc(slices.Clone(a.Renew), func(r Renew) bool { return !retry[r.Receipt] }),
+		Postpone:      slices.DeleteFunc(slices.Clone(a.Postpone), func(p Postponement) bool { return !retry[p.Receipt] }),
+		AcceptResults: slices.DeleteFunc(slices.Clone(a.AcceptResults), func(r Acceptance) bool { return !retry[r.Receipt] }),
 	}
 }
 

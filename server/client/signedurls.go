@@ -12,7 +12,7 @@ import (
 // SignedURLSpec says what a signed URL allows. A nil field sets no restriction.
 type SignedURLSpec struct {
 	Topic     string  `json:"topic"`
-	Operation string  `json:"operation,omitempty"` // read (the default), follow, get_key or write
+	Operation string  `json:"operation,omitempty"` // read (the default), follow, get_key, write or get_job
 	Partition *int32  `json:"partition,omitempty"`
 	Key       *string `json:"key,omitempty"`
 	Where     *string `json:"where,omitempty"`
@@ -24,6 +24,9 @@ type SignedURLSpec struct {
 	IdempotencyHeader string `json:"idempotency_header,omitempty"`
 	// SuccessStatus is the HTTP status of every successful write: 200, 201, 202 or 204.
 	SuccessStatus int `json:"success_status,omitempty"`
+	// Queue and Offset name the job of get_job, together with Topic and Partition.
+	Queue  string `json:"queue,omitempty"`
+	Offset *int64 `json:"offset,omitempty"`
 }
 
 // SignedURL allows one kind of request without credentials.

@@ -199,12 +199,9 @@ func (t *TopicHandle) Sign(ctx context.Context, o SignOptions) (SignedURL, error
 }
 
 func (t *TopicHandle) sign(ctx context.Context, key *string, o SignOptions) (SignedURL, error) {
-	if o.ExpiresIn != 0 && o.ExpiresIn < time.Second {
-		return SignedURL{}, fmt.Errorf("%w: ExpiresIn is %v, but must be at least 1s", ErrArgument, o.ExpiresIn)
-	}
 	spec := SignedURLSpec{
 		Topic: t.name, Operation: o.Operation, Partition: o.Partition, Key: key, Where: o.Where,
-		Seconds: int64(o.ExpiresIn / time.Second), IdempotencyHeader: o.IdempotencyHeader, SuccessStatus: o.SuccessStatus,
+		IdempotencyHeader: o.IdempotencyHeader, SuccessStatus: o.SuccessStatus,
 	}
 	if len(o.KeepHeaders) > 0 {
 		spec.KeepHeaders = &o.KeepHeaders
@@ -212,9 +209,17 @@ func (t *TopicHandle) sign(ctx context.Context, key *string, o SignOptions) (Sig
 	if o.Operation == "write" && t.options.Schema != 0 {
 		spec.Schema = versionName(t.options.Schema)
 	}
-	signed, err := retried(ctx, t.app, func(ctx context.Context) (SignedURL, error) { return t.app.client.SignURL(ctx, spec) })
+	return t.app.sign(ctx, spec, o.ExpiresIn)
+}
+
+func (a *App) sign(ctx context.Context, spec SignedURLSpec, expiresIn time.Duration) (SignedURL, error) {
+	if expiresIn != 0 && expiresIn < time.Second {
+		return SignedURL{}, fmt.Errorf("%w: ExpiresIn is %v, but must be at least 1s", ErrArgument, expiresIn)
+	}
+	spec.Seconds = int64(expiresIn / time.Second)
+	signed, err := retried(ctx, a, func(ctx context.Context) (SignedURL, error) { return a.client.SignURL(ctx, spec) })
 	if signed.Warnings != nil {
-		t.app.options.OnError(fmt.Errorf("signing a URL for topic %s: %s", t.name, strings.Join(*signed.Warnings, "; ")))
+		a.options.OnError(fmt.Errorf("signing a URL for topic %s: %s", spec.Topic, strings.Join(*signed.Warnings, "; ")))
 	}
 	return signed, err
 }

@@ -42,6 +42,7 @@ type worker struct {
 	locks   *locks
 
 	abort   context.Context // the parent of the jobs' contexts
+	overdue <-chan struct{} // closed releaseGrace after the shutdown timeout; nil without that option
 	acking  context.Context // ends when acknowledgments get their last finalAckTime
 	stop    context.CancelFunc
 	failure atomic.Pointer[error]
@@ -71,6 +72,15 @@ func (w *worker) run(ctx context.Context) error {
 	acking, stopAcking := context.WithCancel(abort)
 	defer stopAcking()
 	w.abort, w.acking = abort, acking
+	if limit := w.options.ShutdownTimeout; limit > 0 { // It leaves acking alone, so that finished jobs keep their retries.
+		jobs, shutDown := context.WithCancelCause(abort)
+		due, cancelDue := withGrace(ctx, limit)
+		defer cancelDue()
+		context.AfterFunc(due, func() { shutDown(ErrShutdown) })
+		overdue, cancelOverdue := withGrace(due, releaseGrace)
+		defer cancelOverdue()
+		w.abort, w.overdue = jobs, overdue.Done()
+	}
 	if w.options.Retrier == nil { // The default has no limit, so an outage would keep a stop from ending.
 		overdue, cancel := withGrace(ctx, w.app.options.RetryFor)
 		defer cancel()
@@ -96,16 +106,14 @@ func (w *worker) report(r *QueueRecord, err error) {
 	w.app.options.OnError(fmt.Errorf("%s: %w", r.position(), err))
 }
 
-func (r *QueueRecord) position() string {
-	return (&Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}).position()
-}
+func (r *QueueRecord) position() string { return JobID{r.Topic, r.Partition, r.Offset}.position() }
 
 func (w *worker) receive(ctx context.Context) error {
 	if err := w.chooseLock(ctx); err != nil {
 		return err
 	}
 	o := w.options
-	request := Receive{Topics: o.Topics, LockMs: w.locks.duration.Milliseconds(), Value: valueForm(o.Decode)}
+	request := Receive{Topics: o.Topics, LockMs: w.locks.duration.Milliseconds(), Value: valueForm(o.Decode), Worker: o.Name}
 	for w.awaitRunning(ctx, o.Concurrency-1) {
 		request.Limit = min(o.Concurrency-int(w.running.Load()), receiveLimit)
 		if !w.started {
@@ -226,7 +234,11 @@ func (w *worker) launch(r *QueueRecord) {
 
 // await holds a job's lock until its task has ended or is abandoned.
 func (w *worker) await(r *QueueRecord, task Task, cancel context.CancelCauseFunc) *JobResult {
-	defer w.locks.hold(w.abort, r.Receipt, cancel)()
+	reports := newProgress(func(err error) { w.report(r, fmt.Errorf("the job's progress is not shown: %w", err)) })
+	if handler, ok := task.(*handlerTask); ok {
+		handler.progress = reports
+	}
+	defer w.locks.hold(w.abort, r.Receipt, reports, cancel)()
 	returned, markReturned := context.WithCancel(context.Background())
 	err := errNoReturn // This remains after runtime.Goexit.
 	go func() {        // Nothing can stop a task that hangs, so abandon limits their number instead.
@@ -246,6 +258,8 @@ func (w *worker) await(r *QueueRecord, task Task, cancel context.CancelCauseFunc
 		result := resultOf(r, err)
 		if err != nil {
 			result.traceback = shorten(task.Traceback())
+		} else if finished, ok := task.(ResultTask); ok && r.MaxResultBytes > 0 {
+			result.result = r.acceptance(finished.Result())
 		}
 		return result
 	case <-timeout:
@@ -257,6 +271,8 @@ func (w *worker) await(r *QueueRecord, task Task, cancel context.CancelCauseFunc
 		return result
 	case <-aborted.Done():
 		return resultOf(r, ErrAborted)
+	case <-w.overdue:
+		return resultOf(r, ErrShutdown)
 	}
 }
 
@@ -306,6 +322,9 @@ func (w *worker) settle(r *QueueRecord, result *JobResult) bool {
 }
 
 func (w *worker) publish(r *QueueRecord, result *JobResult) {
+	if result.resultError != "" {
+		w.report(r, fmt.Errorf("%w: %s", ErrNoResult, result.resultError))
+	}
 	if w.options.OnResult != nil {
 		w.options.OnResult(*result)
 		return

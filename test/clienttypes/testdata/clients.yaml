@@ -21,7 +21,7 @@ go:
     Client.AlterQuota: QuotaChange
     Client.AlterTopic: TopicPatch
     Client.Attempts: WebhookAttempts
-    Client.DeadLetters: QueueDeadLetters
+    Client.AwaitJob: QueueJob
     Client.DeleteACLs: ACLList
     Client.Drain: Drain
     Client.Enforce: SecurityChange
@@ -42,6 +42,9 @@ go:
     Client.VerifyMirror: MirrorVerifyLine
     Client.ackOnce: QueueAckResults
     Client.beginRestore#2: ClusterRestore
+    Client.changeJobs: QueueJobSelection
+    Client.changeJobs#2: QueueJobsChanged
+    Client.eachJob: QueueDeadLetters QueueJobList
     Client.writeEntries: BatchResult
     Acks: QueueAck
     KnownState ClusterBackup: ClusterBackup
