@@ -24,7 +24,8 @@ const (
 	maxJobVariable = 30 << 10
 	// stopGrace is the time between SIGTERM and SIGKILL.
 	stopGrace = 5 * time.Second
-	// timeoutGrace replaces it at the time limit, because the command must be gone before its record is delivered again.
+	// timeoutGrace replaces it at the time limit and at the shutdown timeout, because the command must be gone before its
+	// record is delivered again.
 	timeoutGrace = 300 * time.Millisecond
 )
 
@@ -33,7 +34,8 @@ type job struct {
 	worker  *worker
 	record  *client.QueueRecord
 	process *exec.Cmd
-	stderr  *stderrTail // nil if the command writes directly to the worker's stderr
+	stderr  *stderrTail   // nil if the command writes directly to the worker's stderr
+	stdout  *stdoutResult // nil if the queue keeps no results
 	// stoppedAt and cause are written by exec's call of Cancel, and read after Wait.
 	stoppedAt time.Time
 	cause     error
@@ -57,20 +59,29 @@ func (w *worker) start(ctx context.Context, r *client.QueueRecord) (client.Task,
 		p.Stdin = f
 	}
 	if w.cmd.Traceback {
-		from, to, err := os.Pipe()
+		j.stderr = &stderrTail{out: w.streams.Err}
+		to, ended, err := w.pipeTo(j.stderr)
 		if err != nil {
-			return nil, fmt.Errorf("cannot start the command: %w", err)
+			return nil, err
 		}
 		defer to.Close()
-		p.Stderr, j.stderr = to, &stderrTail{ended: make(chan struct{})}
-		w.copies.Go(func() { j.stderr.copy(w.copying, w.streams.Err, from) })
+		p.Stderr, j.stderr.ended = to, ended
+	}
+	if r.MaxResultBytes > 0 {
+		j.stdout = &stdoutResult{out: w.streams.Out, limit: r.MaxResultBytes, failed: w.stopFor}
+		to, ended, err := w.pipeTo(j.stdout)
+		if err != nil {
+			return nil, err
+		}
+		defer to.Close()
+		p.Stdout, j.stdout.ended = to, ended
 	}
 	p.Env = jobEnvironment(os.Environ(), w.cmd.Name, r, decoded.Key)
 	p.SysProcAttr, p.WaitDelay = ownProcessGroup(), stopGrace
 	p.Cancel = func() error {
 		j.stoppedAt, j.cause = time.Now(), context.Cause(ctx)
 		err := terminateGroup(p.Process)
-		if errors.Is(j.cause, client.ErrJobTimeout) {
+		if errors.Is(j.cause, client.ErrJobTimeout) || errors.Is(j.cause, client.ErrShutdown) {
 			killGroup(p.Process, j.stoppedAt.Add(timeoutGrace))
 		}
 		return err
@@ -101,10 +112,16 @@ func (j *job) Wait() error {
 		return j.cause
 	}
 	if errors.Is(err, exec.ErrWaitDelay) { // it succeeded, and left a child that holds stdin open
-		return nil
+		err = nil
+	}
+	if err == nil && j.stdout != nil {
+		j.stdout.await()
 	}
 	return err
 }
+
+// Result implements client.ResultTask.
+func (j *job) Result() (json.RawMessage, error) { return j.stdout.result() }
 
 // Traceback returns the end of the command's stderr.
 func (j *job) Traceback() string {

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -15,14 +17,16 @@ import (
 type QueueCmd struct {
 	Create   QueueCreateCmd   `cmd:"" help:"Create a queue."`
 	List     QueueListCmd     `cmd:"" aliases:"ls" help:"List queues."`
-	Describe QueueDescribeCmd `cmd:"" help:"Show a queue's settings, counts and failures."`
+	Describe QueueDescribeCmd `cmd:"" help:"Show a queue's settings, counts, failures and workers."`
 	Alter    QueueAlterCmd    `cmd:"" help:"Change a queue's settings, or pause or resume it."`
 	Delete   QueueDeleteCmd   `cmd:"" aliases:"rm" help:"Delete queues and their delivery state."`
 	Work     QueueWorkCmd     `cmd:"" help:"Run a command for each record of a queue."`
 
-	Job         QueueJobCmd         `cmd:"" help:"Show what has happened to one record in a queue."`
-	Cancel      QueueCancelCmd      `cmd:"" help:"Cancel a job, so that it is not delivered again."`
-	DeliverNow  QueueDeliverNowCmd  `cmd:"" help:"End the delay or the backoff of a job."`
+	Jobs        QueueJobsCmd        `cmd:"" help:"List or search a queue's jobs."`
+	Job         QueueJobCmd         `cmd:"" help:"Show one job, or wait for its result."`
+	Sign        QueueSignCmd        `cmd:"" help:"Create a URL that shows one job without credentials."`
+	Cancel      QueueCancelCmd      `cmd:"" help:"Cancel jobs, so that they are not delivered again."`
+	DeliverNow  QueueDeliverNowCmd  `cmd:"" help:"End the delay or the backoff of jobs."`
 	Resend      QueueResendCmd      `cmd:"" help:"Deliver a finished or dead job again."`
 	Purge       QueuePurgeCmd       `cmd:"" help:"Cancel all unfinished jobs of a queue."`
 	DeadLetters QueueDeadLettersCmd `cmd:"" help:"List or search a queue's dead jobs."`
@@ -233,7 +237,9 @@ func (QueueDescribeCmd) Help() string {
 	return `WAITING records are not delivered yet, and LOCKED ones are with a worker. DELAYED records wait
 for their delivery time or a retry. DEAD records were rejected or reached the delivery limit.
 EXPIRED records were deleted from the topic before they were done. OLDEST is the age of the
-oldest unfinished record that is due.
+oldest unfinished record that is due. A worker is listed while it holds or waits for jobs, and
+for 30s after its last request for a job. Workers are shown only with Read on the queue's group
+and topics.
 
 Examples:
 
@@ -241,16 +247,38 @@ Examples:
     chronik queue describe workers --output json`
 }
 
-// Run shows the queue and its partitions.
+// Run shows the queue, its partitions and its workers.
 func (c QueueDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	q, err := api.Queue(ctx, c.Name)
 	if err != nil {
 		return err
 	}
+	workers := c.workers(ctx, streams, api)
 	if c.JSON() {
-		return writeJSON(streams.Out, q)
+		return writeJSON(streams.Out, struct {
+			client.Queue
+			Workers []client.QueueWorker `json:"workers,omitzero"`
+		}{q, workers})
 	}
-	return writeQueue(streams.Out, &q)
+	return cmp.Or(writeQueue(streams.Out, &q), writeWorkers(streams.Out, workers))
+}
+
+// activityTime keeps a silent node from holding up the description.
+const activityTime = 5 * time.Second
+
+// workers returns nil if they are unknown. They need more permissions than the description, and nodes of a later release.
+func (c QueueDescribeCmd) workers(ctx context.Context, streams Streams, api *client.Client) []client.QueueWorker {
+	ctx, cancel := context.WithTimeout(ctx, activityTime)
+	defer cancel()
+	activity, err := api.QueueActivity(ctx, c.Name)
+	switch {
+	case client.IsStatus(err, http.StatusNotFound), client.IsStatus(err, http.StatusForbidden), isCode(err, "not_upgraded"):
+	case err != nil:
+		printWarnings(streams, "the workers are not shown: "+err.Error())
+	case activity.Incomplete:
+		printWarnings(streams, "a node did not respond, so workers may be missing")
+	}
+	return activity.Workers
 }
 
 // QueueDeleteCmd deletes queues.

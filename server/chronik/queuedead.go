@@ -37,10 +37,10 @@ func (c QueueDeadLettersCmd) Run(ctx context.Context, streams Streams, api *clie
 	var rows [][]any
 	skipped, err := api.DeadLetters(ctx, c.Name, query, func(j client.Job) error {
 		if c.JSON() {
-			return writeJSON(streams.Out, deadLetterFields(&j))
+			return writeJSON(streams.Out, listedJobFields(&j))
 		}
-		row, err := deadLetterRow(&j)
-		rows = append(rows, row)
+		key, value, err := recordCells(&j)
+		rows = append(rows, []any{jobID(j.JobID), orDash(deliveries(&j)), orDash(localTime(j.LastErrorAt)), excerpt(j.LastError), key, value})
 		return err
 	})
 	if err == nil && !c.JSON() {
@@ -57,8 +57,8 @@ func reportSkippedJobs(streams Streams, skipped client.SearchFailures) {
 	}
 }
 
-// deadLetterFields returns a value whose JSON has the fields that the HTTP API gives a dead job.
-func deadLetterFields(j *client.Job) any {
+// listedJobFields returns a value whose JSON has the fields that the HTTP API gives a job in a list.
+func listedJobFields(j *client.Job) any {
 	if j.Record == nil {
 		return j
 	}
@@ -68,16 +68,15 @@ func deadLetterFields(j *client.Job) any {
 	}{j, recordFields(j.Record, true)}
 }
 
-func deadLetterRow(j *client.Job) ([]any, error) {
-	key, value := "-", "(unavailable)"
-	if j.Record != nil {
-		r, err := j.Record.Record()
-		if err != nil {
-			return nil, fmt.Errorf("job %s: %w", jobID(j.JobID), err)
-		}
-		key, value = excerpt(string(r.Key)), excerpt(string(r.Value))
+func recordCells(j *client.Job) (key, value string, _ error) {
+	if j.Record == nil {
+		return "-", "(unavailable)", nil
 	}
-	return []any{jobID(j.JobID), orDash(deliveries(j)), orDash(localTime(j.LastErrorAt)), excerpt(j.LastError), key, value}, nil
+	r, err := j.Record.Record()
+	if err != nil {
+		return "", "", fmt.Errorf("job %s: %w", jobID(j.JobID), err)
+	}
+	return excerpt(string(r.Key)), excerpt(string(r.Value)), nil
 }
 
 // QueueRedriveCmd redrives dead jobs of one queue.
@@ -129,10 +128,6 @@ func (c QueueRedriveCmd) redrive(ctx context.Context, api *client.Client) (n int
 		n, err = api.RedriveQueue(ctx, c.Name)
 		return n, skipped, err
 	}
-	jobs := make([]client.JobID, len(c.Jobs))
-	for i, id := range c.Jobs {
-		jobs[i] = client.JobID(id)
-	}
-	n, err = api.RedriveJobs(ctx, c.Name, jobs)
+	n, err = api.RedriveJobs(ctx, c.Name, jobIDs(c.Jobs))
 	return n, skipped, err
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/textinput"
@@ -59,36 +61,79 @@ func (s JobSelection) change(ctx context.Context, streams Streams, method func(c
 	return err
 }
 
+// lastLookTime limits the request for a job's state after --wait.
+const lastLookTime = 5 * time.Second
+
 // QueueJobCmd shows one job.
 type QueueJobCmd struct {
 	JobSelection `embed:""`
+	Wait         milliseconds `name:"wait" placeholder:"DURATION" help:"Wait this long for the job to end, and exit with 1 if it has not."`
+	Result       bool         `name:"result" help:"Print only the job's result, as JSON, and exit with 1 if it has none."`
 }
 
 // Help shows examples.
 func (QueueJobCmd) Help() string {
 	return `The state is waiting, delayed, locked, accepted, dead or canceled. A record is skipped if it
-precedes the queue's start, does not match its --where or exceeds its --max-age. It is done if
-it has ended and the queue no longer knows how. The deliveries omit webhook attempts that do
-not count toward the limit, such as those while the endpoint is down; "chronik queue attempts"
-lists them too.
+precedes the queue's start, does not match its --where, exceeds its --max-age, or has a later
+job with --latest-per-key. It is done if it has ended and the queue no longer knows how. The
+deliveries omit webhook attempts that do not count toward the limit, such as those while the
+endpoint is down; "chronik queue attempts" lists them too.
+
+An accepted job has a result if its queue has a --result-ttl. --wait continues through failovers.
 
 Examples:
 
     chronik queue job workers jobs/0/17
-    chronik queue job workers jobs/0/17 --output json`
+    chronik queue job workers jobs/0/17 --output json
+    chronik queue job workers jobs/0/17 --wait 5m --result`
 }
 
 // Run shows the job.
 func (c QueueJobCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	j, err := api.Job(ctx, c.Name, client.JobID(c.Job))
+	j, err := c.job(ctx, streams, api)
 	if err != nil {
 		return err
 	}
-	if c.JSON() {
-		return writeJSON(streams.Out, j)
+	switch {
+	case c.Result:
+		var result json.RawMessage
+		if err := j.DecodeResult(&result); err != nil {
+			return err
+		}
+		return writeJSON(streams.Out, result)
+	case c.JSON():
+		err = writeJSON(streams.Out, j)
+	default:
+		writeJob(streams.Out, &j)
 	}
-	writeJob(streams.Out, &j)
-	return nil
+	if err == nil && c.Wait > 0 && !j.Ended() {
+		return fmt.Errorf("job %s has not ended after %v", c.Job, c.Wait.duration())
+	}
+	return err
+}
+
+// job returns the job once it has ended, or as it is after --wait.
+func (c QueueJobCmd) job(ctx context.Context, streams Streams, api *client.Client) (client.Job, error) {
+	j, err := api.Job(ctx, c.Name, client.JobID(c.Job)) // Without retries, a wrong address is reported at once.
+	if c.Wait == 0 || err == nil && j.Ended() || err != nil && !isTemporary(err) {
+		return j, err
+	}
+	handle := client.NewApp(api, client.AppOptions{NoTracing: true}).Queue(c.Name).Job(client.JobID(c.Job))
+	handle.Retrier = Retry{For: new(c.Wait.duration())}.patience(api, streams.Err, false)
+	waiting, cancel := context.WithTimeout(ctx, c.Wait.duration())
+	defer cancel()
+	j, err = handle.Wait(waiting)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		last, cancel := context.WithTimeout(ctx, lastLookTime)
+		defer cancel()
+		return api.Job(last, c.Name, handle.ID)
+	}
+	return j, err
+}
+
+func isTemporary(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && p.Retryable
 }
 
 func writeJob(w io.Writer, j *client.Job) {
@@ -101,6 +146,15 @@ func writeJob(w io.Writer, j *client.Job) {
 	}
 	writeField(w, "due at", localTime(j.DueAt))
 	writeField(w, "locked until", localTime(j.LockedUntil))
+	writeField(w, "worker", printable(j.Worker))
+	writeField(w, "started at", localTime(j.StartedAt))
+	if j.Progress != nil {
+		writeField(w, "progress", escapeControls(string(*j.Progress)))
+	}
+	if j.Result != nil {
+		writeField(w, "result", escapeControls(string(*j.Result)))
+	}
+	writeField(w, "result error", printable(j.ResultError))
 	writeField(w, "last error", printable(j.LastError))
 	writeField(w, "last error at", localTime(j.LastErrorAt))
 	label := "last traceback"
@@ -120,43 +174,26 @@ func deliveries(j *client.Job) string {
 	return strconv.Itoa(*j.Deliveries)
 }
 
-// QueueCancelCmd cancels one job.
-type QueueCancelCmd struct {
+// QueueSignCmd creates a signed URL for one job.
+type QueueSignCmd struct {
 	JobSelection `embed:""`
+	Expires      string `name:"expires" default:"1h" help:"Lifetime of the URL, such as 15m or 365d."`
 }
 
 // Help shows examples.
-func (QueueCancelCmd) Help() string {
-	return `The job can be waiting, delayed, locked or dead. A worker that holds it loses its lock. The
-record stays in its topic, and "chronik queue resend" delivers it after all.
+func (QueueSignCmd) Help() string {
+	return `Prints a URL that shows the job's state, progress, result and last error without credentials.
+With &wait=30, the response waits up to 30s for the job to end. See docs/guides/SIGNED-URLS.md.
 
 Examples:
 
-    chronik queue cancel workers jobs/0/17`
+    chronik queue sign workers jobs/0/17 --expires 15m`
 }
 
-// Run cancels the job.
-func (c QueueCancelCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	return c.change(ctx, streams, api.CancelJob)
-}
-
-// QueueDeliverNowCmd makes one job due.
-type QueueDeliverNowCmd struct {
-	JobSelection `embed:""`
-}
-
-// Help shows examples.
-func (QueueDeliverNowCmd) Help() string {
-	return `The job keeps its count of deliveries. A waiting or locked job is left as it is.
-
-Examples:
-
-    chronik queue deliver-now workers jobs/0/17`
-}
-
-// Run makes the job due.
-func (c QueueDeliverNowCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	return c.change(ctx, streams, api.DeliverJobNow)
+// Run prints the URL.
+func (c QueueSignCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	spec := client.SignedURLSpec{Operation: "get_job", Queue: c.Name, Topic: c.Job.Topic, Partition: &c.Job.Partition, Offset: &c.Job.Offset}
+	return printSignedURL(ctx, streams, api, spec, c.Expires, c.JSON())
 }
 
 // QueueResendCmd delivers one job again.

@@ -121,6 +121,87 @@ func TestDeadLetterCommands(t *testing.T) {
 	expectDead("", 1)
 }
 
+func TestListAndChangeJobs(t *testing.T) {
+	withDeadJobs(t, "first\n")
+	must(t, strings.Repeat("\x1b[2J\n", tableJobs+2), "produce", "jobs", "--delay", "1h")
+	expectCommand(t, exitOK, "queue jobs q", "JOB STATE DELIVERIES DUE-AT WORKER STARTED-AT ERROR KEY VALUE jobs/0/1 delayed", "only the first 100 jobs")
+	shows(t, "queue jobs q --state dead", "jobs/0/0 dead 1 - - - no such user - first")
+	expectCount := func(flags string, want int) {
+		t.Helper()
+		if got := jsonLines[client.Job](t, strings.Fields("queue jobs q "+flags)...); len(got) != want {
+			t.Errorf("queue jobs %s: %d jobs, want %d", flags, len(got), want)
+		}
+	}
+	expectCount("", tableJobs+2)
+	expectCount("--state delayed --where offset>5 --limit 3", 3)
+
+	expectCommand(t, exitOK, "queue deliver-now q --job jobs/0/1 --job jobs/0/2", "2 job(s) made due")
+	expectCommand(t, exitOK, "queue deliver-now q --where offset<5", "2 job(s) made due")
+	expectCount("--state waiting", 4)
+	shows(t, "queue cancel q --state delayed --where offset<10 -o json", `{"changed":5}`)
+	expectCommand(t, exitOK, "queue cancel q --all", "97 job(s) canceled")
+	expectCount("", 0)
+	expectCommand(t, exitOK, "queue cancel q --state dead", "1 job(s) canceled")
+}
+
+func TestJobShowsItsWorkerProgressAndResult(t *testing.T) {
+	address := withNode(t)
+	api, err := client.New(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	must(t, "a\nb\n", "produce", "jobs")
+	must(t, "", strings.Fields("queue create q -t jobs --result-ttl 1h --lock 1h")...)
+	got, err := api.Receive(t.Context(), "q", client.Receive{WaitMs: time.Minute.Milliseconds(), Worker: "w\u009b2J"})
+	if err != nil || len(got.Records) != 1 {
+		t.Fatalf("%+v, %v", got, err)
+	}
+	ack := func(acks client.Acks) {
+		t.Helper()
+		if results, err := api.Ack(t.Context(), "q", acks); err != nil || results[0].Status != client.AckOK {
+			t.Fatalf("%+v, %v", results, err)
+		}
+	}
+	ack(client.Acks{Renew: []client.Renew{{Receipt: got.Records[0].Receipt, Progress: new(json.RawMessage("\"\u009b1\""))}}})
+	const worker = `"w\u009b2J"`
+	shows(t, "queue job q jobs/0/0", "worker "+worker+" started at 2", `progress "\u009b1"`)
+	shows(t, "queue jobs q --state locked", worker+" 2")
+	shows(t, "queue describe q", "WORKER LOCKED "+worker+" 1")
+	shows(t, "queue describe q -o json", `"workers":[{"name":`+worker+`,"locked":1}]`)
+	expectCommand(t, exitFailed, "queue job q jobs/0/0 --wait 10ms", "state locked", "has not ended after 10ms")
+	refused(t, "the job is still locked", "queue", "job", "q", "jobs/0/0", "--result")
+
+	var acks client.Acks
+	acks.AcceptResult(&got.Records[0], []string{"\x1b\u009b"})
+	ack(acks)
+	const result = `["\u001b\u009b"]`
+	shows(t, "queue job q jobs/0/0 --wait 1m", "state accepted", "result "+result)
+	if got := must(t, "", "queue", "job", "q", "jobs/0/0", "--result"); got != result+"\n" {
+		t.Errorf("the result is %q", got)
+	}
+	signed := strings.TrimSpace(must(t, "", "queue", "sign", "q", "jobs/0/0"))
+	if got := (curl{method: "GET", url: strings.Replace(signed, "http://"+address, "localhost:8080", 1) + "&wait=30"}).text(t, address, false); !strings.Contains(got, `"result":[`) {
+		t.Errorf("%s returns %s", signed, got)
+	}
+	must(t, "", "queue", "cancel", "q", "jobs/0/1")
+	refused(t, "the job was canceled", "queue", "job", "q", "jobs/0/1", "--wait", "1m", "--result")
+}
+
+func TestDescribeWorksWithoutTheWorkers(t *testing.T) {
+	for status, warns := range map[int]bool{http.StatusNotFound: false, http.StatusForbidden: false, http.StatusBadGateway: true} {
+		withHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/activity") {
+				w.WriteHeader(status)
+			}
+			_, _ = io.WriteString(w, `{"name":"q"}`)
+		})
+		if got := chronik(t, "", "queue", "describe", "q"); got.code != exitOK || got.out == "" || (got.err != "") != warns {
+			t.Errorf("after status %d: %+v", status, got)
+		}
+	}
+}
+
 func TestJobUsageErrors(t *testing.T) {
 	withHandler(t, func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s was sent", r.URL) })
 	for command, want := range map[string]string{
@@ -136,6 +217,17 @@ func TestJobUsageErrors(t *testing.T) {
 		"queue redrive q --where ' '":                  "--where: must not be empty",
 		"queue redrive q --where=":                     "--where",
 		"queue redrive q --job t/0/1 --where true":     "can't be used together",
+		"queue cancel q":                               "name a job",
+		"queue cancel q t/0/1 --all":                   "cannot be combined",
+		"queue cancel q --all --where true":            "can't be used together",
+		"queue cancel q --all --job t/0/1":             "can't be used together",
+		"queue cancel q --job t/0/1 --state delayed":   "can't be used together",
+		"queue cancel q --where true --state ''":       "--state",
+		"queue cancel q --state delayed --where ''":    "--where: must not be empty",
+		"queue cancel q '' --all":                      "use TOPIC/PARTITION/OFFSET",
+		"queue deliver-now q --state dead":             "--state must be one of",
+		"queue jobs q --state accepted":                "--state must be one of",
+		"queue alter q --priority high":                "use none or topics",
 		"queue dead-letters q --limit 0":               "must be at least 1",
 		"queue alter q --where ''":                     "--where: must not be empty",
 		"queue alter q --pause --push-url ''":          "--push-url: must not be empty",

@@ -119,6 +119,18 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 	return writeTable(w, "TOPIC PARTITION "+countColumns+" STATUS LAST-FAILURE", rows)
 }
 
+func writeWorkers(w io.Writer, workers []client.QueueWorker) error {
+	if len(workers) == 0 {
+		return nil
+	}
+	rows := make([][]any, len(workers))
+	for i, worker := range workers {
+		rows[i] = []any{printable(worker.Name), worker.Locked}
+	}
+	fmt.Fprintln(w)
+	return writeTable(w, "WORKER LOCKED", rows)
+}
+
 // printable quotes text from other users if it could break a table or control the terminal.
 func printable(text string) string {
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {

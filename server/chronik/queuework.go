@@ -14,18 +14,20 @@ const maxConcurrency = 1000
 
 // QueueWorkCmd processes the records of a queue with a command.
 type QueueWorkCmd struct {
-	Remote        `embed:""`
-	Name          string       `arg:"" name:"queue" help:"Name of the queue."`
-	Command       []string     `arg:"" name:"command" help:"Program and its arguments, after --."`
-	Topics        []string     `name:"topic" short:"t" placeholder:"TOPIC" help:"Create the queue on this topic if the queue does not exist. Repeatable."`
-	Concurrency   count        `name:"concurrency" short:"c" default:"1" placeholder:"N" help:"Number of commands to run at the same time, up to 1000."`
-	Lock          milliseconds `name:"lock" placeholder:"DURATION" help:"How long a record stays locked after this worker fails. Default: the queue's setting."`
-	Timeout       milliseconds `name:"timeout" placeholder:"DURATION" help:"Time limit of each command. The lower of this and the queue's limit applies."`
-	Traceback     bool         `name:"traceback" help:"Store the end of a failed command's stderr with its job. Commands then write their stderr to a pipe."`
-	Decode        bool         `name:"decode" help:"Pass Avro, Protobuf and JSON Schema records to the command as JSON."`
-	ExitWhenEmpty bool         `name:"exit-when-empty" help:"Exit when the queue has no waiting, locked or delayed records."`
-	Quiet         bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
-	Retry         `embed:""`
+	Remote          `embed:""`
+	Name            string       `arg:"" name:"queue" help:"Name of the queue."`
+	Command         []string     `arg:"" name:"command" help:"Program and its arguments, after --."`
+	Topics          []string     `name:"topic" short:"t" placeholder:"TOPIC" help:"Create the queue on this topic if the queue does not exist. Repeatable."`
+	Concurrency     count        `name:"concurrency" short:"c" default:"1" placeholder:"N" help:"Number of commands to run at the same time, up to 1000."`
+	Lock            milliseconds `name:"lock" placeholder:"DURATION" help:"How long a record stays locked after this worker fails. Default: the queue's setting."`
+	Timeout         milliseconds `name:"timeout" placeholder:"DURATION" help:"Time limit of each command. The lower of this and the queue's limit applies."`
+	ShutdownTimeout milliseconds `name:"shutdown-timeout" placeholder:"DURATION" help:"How long running commands may continue after Ctrl-C or SIGTERM. Default: no limit."`
+	WorkerName      nonEmpty     `name:"worker-name" placeholder:"NAME" help:"Name that the queue and its jobs show for this worker. Default: HOSTNAME:PID."`
+	Traceback       bool         `name:"traceback" help:"Store the end of a failed command's stderr with its job. Commands then write their stderr to a pipe."`
+	Decode          bool         `name:"decode" help:"Pass Avro, Protobuf and JSON Schema records to the command as JSON."`
+	ExitWhenEmpty   bool         `name:"exit-when-empty" help:"Exit when the queue has no waiting, locked or delayed records."`
+	Quiet           bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
+	Retry           `embed:""`
 }
 
 // Help shows examples.
@@ -35,6 +37,10 @@ lock is renewed while the command runs. Exit code 0 accepts the record. Any othe
 so that it is retried after the queue's backoff or, at the delivery limit, is dead. A record
 can be delivered more than once. With --traceback, "chronik queue job" shows the last 4 KiB of a
 failed command's stderr.
+
+If the queue has a --result-ttl, the command's stdout is also the job's result: as it is if it
+is JSON, null if it is empty, and otherwise a string. If it exceeds 256 KiB, is not UTF-8, or is
+kept open by a child process, the job is accepted without a result.
 
 The command's environment has CHRONIK_JOB_QUEUE, CHRONIK_JOB_TOPIC, CHRONIK_JOB_PARTITION,
 CHRONIK_JOB_OFFSET, CHRONIK_JOB_TIMESTAMP, CHRONIK_JOB_DELIVERY, CHRONIK_JOB_HEADERS (JSON),
@@ -47,13 +53,14 @@ If the lock is lost, the command and its child processes get SIGTERM, and SIGKIL
 At the time limit, SIGKILL follows after 0.3s, so that the command never overlaps its retry.
 
 After Ctrl-C or SIGTERM, the worker waits for the running commands. A second signal stops
-them and releases their records without counting the delivery. If the command cannot be
-started, the worker exits with 1.
+them and releases their records without counting the delivery. So does --shutdown-timeout,
+which stops them as the time limit does. If the command cannot be started, the worker exits
+with 1.
 
 Examples:
 
     chronik queue work workers --topic jobs -- ./resize.sh --width 800
-    chronik queue work workers --concurrency 8 -- python3 job.py
+    chronik queue work workers --concurrency 8 --shutdown-timeout 25s -- python3 job.py
     chronik queue work workers --exit-when-empty -- cat`
 }
 
@@ -75,7 +82,7 @@ func (c QueueWorkCmd) Run(ctx context.Context, streams Streams) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	// Copying a command's stderr to a closed pipe must not kill the worker before it has acknowledged its jobs.
+	// Copying a command's output to a closed pipe must not kill the worker before it has acknowledged its jobs.
 	brokenPipes := make(chan os.Signal, 1)
 	signal.Notify(brokenPipes, syscall.SIGPIPE)
 	defer signal.Stop(brokenPipes)

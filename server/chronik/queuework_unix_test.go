@@ -4,12 +4,21 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -182,6 +191,60 @@ func TestQueueWork(t *testing.T) {
 		startWorker(t, "qm -t m --exit-when-empty --traceback", "("+awaitGate+") >/dev/null &", gate).expectExit(t, exitOK, "1 accepted")
 	})
 
+	t.Run("keeps stdout as the result", func(t *testing.T) {
+		gate, open := newGate(t)
+		defer open()
+		must(t, "", strings.Fields("queue create qn -t n --result-ttl 1h --max-deliveries 1")...)
+		jobs := []struct {
+			script string
+			code   int
+			says   string
+		}{
+			{`echo '{ "pages": 3 }'`, exitOK, `{"pages":3}`}, {`echo done`, exitOK, `"done\n"`}, {`true`, exitOK, "null"},
+			{`printf '\377'`, exitFailed, "not UTF-8"}, {`seq 100000`, exitFailed, "exceeds the limit"},
+			{`echo 1; (` + awaitGate + `) 2>/dev/null &`, exitFailed, "keeps its stdout open"},
+			{`echo 1; exit 3`, exitFailed, "the job is dead: exit status 3"},
+		}
+		for _, job := range jobs {
+			must(t, job.script+"\n", "produce", "n")
+		}
+		w := startWorker(t, "qn --exit-when-empty", `eval "$(cat)"`, gate)
+		for i, job := range jobs {
+			expectCommand(t, job.code, fmt.Sprintf("queue job qn n/0/%d --wait 1m --result", i), job.says)
+		}
+		w.expectExit(t, exitOK, "6 accepted, 1 released")
+		if out := w.out.String(); !strings.HasPrefix(out, "{ \"pages\": 3 }\ndone\n\xff1\n") || !strings.Contains(out, "\n100000\n") ||
+			strings.Count(w.err.String(), "without a result") != 3 {
+			t.Errorf("stdout %.100q, stderr %s", out, &w.err)
+		}
+	})
+
+	t.Run("keeps the whole result and ends when its output is closed", func(t *testing.T) {
+		must(t, "1\n2\n", "produce", "o")
+		must(t, "", strings.Fields("queue create qo -t o --result-ttl 1h")...)
+		r, out := io.Pipe()
+		r.Close()
+		var stderr lockedBuffer
+		code := runRecycling(t.Context(), strings.Fields("queue work qo --exit-when-empty -- seq 30000"), Streams{Out: out, Err: &stderr})
+		if q := describeQueue(t, "qo"); code != exitFailed || q.Waiting != 1 {
+			t.Errorf("exit code %d, %+v: %s", code, q.QueueCounts, &stderr)
+		}
+		shows(t, "queue job qo o/0/0 --result", `\n30000\n"`)
+	})
+
+	t.Run("returns running jobs at the shutdown timeout", func(t *testing.T) {
+		must(t, "1\n", "produce", "p")
+		must(t, "", strings.Fields("queue create qp -t p --max-deliveries 1")...)
+		gate, open := newGate(t)
+		defer open()
+		w := startWorker(t, "qp --shutdown-timeout 100ms --worker-name blue", "trap '' TERM; echo started; "+awaitGate, gate)
+		w.out.awaitText(t, "started")
+		shows(t, "queue job qp p/0/0", "worker blue")
+		w.interrupt()
+		w.expectExit(t, exitOK, "stopped at the shutdown timeout")
+		shows(t, "queue job qp p/0/0", "state waiting deliveries 0")
+	})
+
 	t.Run("says that the queue is paused", func(t *testing.T) {
 		must(t, "", strings.Fields("queue create qj -t j --paused")...)
 		startWorker(t, "qj --exit-when-empty", "true").expectExit(t, exitOK, "is paused")
@@ -215,6 +278,52 @@ func TestQueueWork(t *testing.T) {
 			t.Errorf("%v: %s", err, &stderr)
 		}
 	})
+}
+
+func TestSlowReaderDoesNotCostTheResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, out := io.Pipe()
+		ended := make(chan struct{})
+		stdout := &stdoutResult{out: out, limit: 100, ended: ended}
+		go func() {
+			defer close(ended)
+			defer out.Close()
+			fmt.Fprint(stdout, "12")
+			fmt.Fprint(stdout, "34")
+		}()
+		time.AfterFunc(time.Minute, func() { _, _ = io.Copy(io.Discard, r) })
+		stdout.await()
+		if got, err := stdout.result(); string(got) != "1234" {
+			t.Errorf("%s, %v", got, err)
+		}
+	})
+}
+
+func TestWaitForAResultSurvivesARestart(t *testing.T) {
+	n := withRestartableNode(t)
+	must(t, "42\n", "produce", "jobs")
+	must(t, "", strings.Fields("queue create q -t jobs --result-ttl 1h")...)
+	waiting := make(chan struct{}, 1)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.cfg.HTTP})
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("wait") && len(waiting) == 0 {
+			waiting <- struct{}{}
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	defer front.Close()
+	done := make(chan result, 1)
+	go func() {
+		done <- chronik(t, "", "queue", "job", "q", "jobs/0/0", "--wait", "2m", "--result", "--server", front.URL)
+	}()
+	<-waiting
+	n.stop(t)
+	n.start(t)
+	startWorker(t, "q --exit-when-empty", "cat").expectExit(t, exitOK, "1 accepted")
+	if got := <-done; got.code != exitOK || got.out != "42\n" {
+		t.Errorf("%+v", got)
+	}
 }
 
 func TestQueueWorkSurvivesARestart(t *testing.T) {

@@ -41,17 +41,22 @@ Examples:
 
 // Run prints the URL.
 func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	lifetime, err := config.ParseSpan(c.Expires)
-	if err != nil || lifetime < time.Second {
-		return usagef("--expires %q: use a duration such as 15m or 365d", c.Expires)
-	}
 	spec := client.SignedURLSpec{
 		Topic: c.Name, Operation: strings.ReplaceAll(c.Operation, "-", "_"), Partition: c.Partition, Key: c.Key, Where: c.Where,
-		Schema: c.Schema, Seconds: int64(lifetime / time.Second), IdempotencyHeader: string(c.IdempotencyHeader), SuccessStatus: c.SuccessStatus,
+		Schema: c.Schema, IdempotencyHeader: string(c.IdempotencyHeader), SuccessStatus: c.SuccessStatus,
 	}
 	if len(c.KeepHeaders) > 0 {
 		spec.KeepHeaders = &c.KeepHeaders
 	}
+	return printSignedURL(ctx, streams, api, spec, c.Expires, c.JSON())
+}
+
+func printSignedURL(ctx context.Context, streams Streams, api *client.Client, spec client.SignedURLSpec, expires string, asJSON bool) error {
+	lifetime, err := config.ParseSpan(expires)
+	if err != nil || lifetime < time.Second {
+		return usagef("--expires %q: use a duration such as 15m or 365d", expires)
+	}
+	spec.Seconds = int64(lifetime / time.Second)
 	signed, err := api.SignURL(ctx, spec)
 	if err != nil {
 		return err
@@ -59,7 +64,7 @@ func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	if signed.Warnings != nil {
 		printWarnings(streams, *signed.Warnings...)
 	}
-	if c.JSON() {
+	if asJSON {
 		return writeJSON(streams.Out, signed)
 	}
 	fmt.Fprintf(streams.Err, "the URL expires at %s\n", signed.ExpiresAt.Format(time.RFC3339))

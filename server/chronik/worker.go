@@ -26,8 +26,10 @@ type worker struct {
 	patience *client.Retrier
 
 	processes sync.WaitGroup
-	copies    sync.WaitGroup  // of the commands' stderr
+	copies    sync.WaitGroup  // of the commands' output
 	copying   context.Context // ends after the last command
+	// stopFor stops the worker with an error, after its running commands.
+	stopFor func(error)
 
 	running                  atomic.Int64
 	accepted, released, lost atomic.Int64
@@ -44,13 +46,16 @@ func (w *worker) run(ctx, abort context.Context) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	var outputClosed atomic.Bool
+	var failure atomic.Pointer[error]
+	w.stopFor = func(err error) {
+		failure.CompareAndSwap(nil, &err)
+		stop()
+	}
 	o.Abort = abort
 	o.OnResult = func(r client.JobResult) {
 		w.count(r)
 		if r.Err != nil && (hasNoReader(w.streams.Out) || hasNoReader(w.streams.Err)) {
-			outputClosed.Store(true)
-			stop()
+			w.stopFor(errOutputClosed)
 		}
 	}
 	copying, stopCopying := context.WithCancel(context.WithoutCancel(ctx))
@@ -60,8 +65,8 @@ func (w *worker) run(ctx, abort context.Context) error {
 	w.processes.Wait() // A command that has exceeded its time limit may still need its SIGKILL.
 	stopCopying()
 	w.copies.Wait()
-	if err == nil && outputClosed.Load() {
-		return errOutputClosed
+	if err == nil && failure.Load() != nil {
+		return *failure.Load()
 	}
 	return err
 }
@@ -79,6 +84,7 @@ func (w *worker) options(ctx context.Context) (client.WorkOptions, error) {
 	o := client.WorkOptions{
 		Concurrency: int(c.Concurrency), Timeout: c.Timeout.duration(), Lock: cmp.Or(c.Lock, milliseconds(q.LockMs)).duration(),
 		Decode: c.Decode, UntilEmpty: c.ExitWhenEmpty, Retrier: w.patience,
+		ShutdownTimeout: c.ShutdownTimeout.duration(), Name: string(c.WorkerName),
 	}
 	if q.Paused {
 		w.logf("queue %s is paused: resume it with \"chronik queue alter --resume\"", c.Name)
@@ -105,6 +111,9 @@ func (w *worker) count(r client.JobResult) {
 	case r.LockLost:
 		w.lost.Add(1)
 		w.logf("%s: the lock was lost before the acknowledgment, so the record may be processed again", job)
+	case errors.Is(r.Err, client.ErrShutdown):
+		w.released.Add(1)
+		w.logf("%s: the command was stopped at the shutdown timeout, and its delivery does not count", job)
 	case r.Err != nil:
 		w.released.Add(1)
 		w.logf("%s: delivery %d failed: %v", job, r.Attempt, r.Err)
