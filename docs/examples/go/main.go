@@ -23,6 +23,12 @@ type Mail struct {
 	RequestedAt time.Time `json:"requested_at,omitzero"`
 }
 
+// Receipt is the result of a job.
+type Receipt struct {
+	SentTo   string `json:"sent_to"`
+	Attempts int    `json:"attempts"`
+}
+
 func main() {
 	if err := run(); err != nil {
 		log.Fatal(err)

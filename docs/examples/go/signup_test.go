@@ -39,3 +39,26 @@ func TestSignupSendsAMail(t *testing.T) {
 		t.Fatalf("the mail was not sent: %v", err)
 	}
 }
+
+func TestRequestReturnsTheResultOfItsJob(t *testing.T) {
+	startNode(t)
+	app, err := client.Open(client.AppOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer app.Close()
+	// The request may be faster than the worker's setup.
+	if _, err := app.Queue("mailers").Ensure(t.Context(), client.QueueSpec{Topics: []string{"mails"}}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	stopped := make(chan error)
+	go func() { stopped <- worker(ctx) }()
+
+	response := httptest.NewRecorder()
+	routes(app).ServeHTTP(response, httptest.NewRequest("POST", "/test-mail", strings.NewReader(`{"email":"user@example.com"}`)))
+	stop()
+	if err := <-stopped; err != nil || strings.TrimSpace(response.Body.String()) != `{"sent_to":"user@example.com","attempts":1}` {
+		t.Fatalf("status %d: %s; worker: %v", response.Code, response.Body, err)
+	}
+}

@@ -32,20 +32,44 @@ func web(ctx context.Context) error {
 }
 
 func routes(app *client.App) http.Handler {
+	mails, mailers := app.Topic("mails"), app.Queue("mailers")
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /signup", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST /signup", withEmail(func(ctx context.Context, w http.ResponseWriter, email string) error {
+		mail := Mail{Email: email, Subject: "Welcome", RequestedAt: time.Now()}
+		if _, err := mails.Write(ctx, client.Message{Value: mail}); err != nil {
+			return err
+		}
+		w.WriteHeader(http.StatusAccepted)
+		return nil
+	}))
+	mux.HandleFunc("POST /test-mail", withEmail(func(ctx context.Context, w http.ResponseWriter, email string) error {
+		job, err := mailers.Enqueue(ctx, mails, client.Message{Value: Mail{Email: email, Subject: "Test"}})
+		if err != nil {
+			return err
+		}
+		var receipt Receipt
+		if err := job.Result(ctx, &receipt); err != nil {
+			return err
+		}
+		w.Header().Set("Content-Type", "application/json")
+		return json.NewEncoder(w).Encode(receipt)
+	}))
+	return otelhttp.NewHandler(mux, "web")
+}
+
+// withEmail reads the address in a request, and gives its handler 15 seconds.
+func withEmail(handle func(ctx context.Context, w http.ResponseWriter, email string) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
 		var form struct{ Email string }
 		if json.NewDecoder(http.MaxBytesReader(w, r.Body, 1024)).Decode(&form) != nil || form.Email == "" {
 			http.Error(w, "email is required", http.StatusBadRequest)
 			return
 		}
-		mail := Mail{Email: form.Email, Subject: "Welcome", RequestedAt: time.Now()}
-		if _, err := app.Topic("mails").Write(r.Context(), client.Message{Value: mail}); err != nil {
+		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
+		defer cancel()
+		if err := handle(ctx, w, form.Email); err != nil {
 			log.Print(err)
 			http.Error(w, "try again later", http.StatusServiceUnavailable)
-			return
 		}
-		w.WriteHeader(http.StatusAccepted)
-	})
-	return otelhttp.NewHandler(mux, "web")
+	}
 }

@@ -21,11 +21,20 @@ func worker(ctx context.Context) error {
 	if _, err := app.EnsureSchedule(ctx, "digest", client.ScheduleSpec{Cron: "0 8 * * *", Topic: "mails"}, digest); err != nil {
 		return err
 	}
-	return app.Queue("mailers").Work(ctx, client.WorkOptions{Topics: []string{"mails"}, Concurrency: 8, Timeout: 30 * time.Second}, send)
+	mailers := app.Queue("mailers")
+	if _, err := mailers.Ensure(ctx, client.QueueSpec{Topics: []string{"mails"}, ResultTTLMs: time.Hour.Milliseconds()}); err != nil {
+		return err
+	}
+	return mailers.Work(ctx, client.WorkOptions{Concurrency: 8, Timeout: 30 * time.Second, ShutdownTimeout: 20 * time.Second}, send)
 }
 
 // send delivers one mail. If it fails, the queue retries it.
 func send(ctx context.Context, job *client.Delivery) error {
+	var mail Mail
+	if err := job.JSON(&mail); err != nil {
+		return client.RejectJob(err)
+	}
+	job.SetResult(Receipt{SentTo: mail.Email, Attempts: job.Attempt}) // It is stored only if send returns nil.
 	url := os.Getenv("MAIL_URL")
 	if url == "" {
 		fmt.Printf("%s\n", job.Value)
