@@ -32,9 +32,7 @@ func TestExamples(t *testing.T) {
 			web := signUp(t, d, script)
 			trace := awaitJobTrace(t, d)
 			checkNoPolls(t, d)
-			if language != "go" {
-				checkTestMail(t, web)
-			}
+			checkTestMail(t, web)
 			if language == "python" {
 				showInJaegerUI(t, d, trace)
 			}
