@@ -3732,6 +3732,28 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/lag/history:
+    get:
+      operationId: describeLagHistory
+      tags: [cluster]
+      summary: Get recent samples of the consumer lag
+      description: >-
+        Returns the total lag of the consumer groups during the last hour, counting only the groups and topics that the
+        caller may describe. The node that responds takes a sample every ten seconds, or less often if there are many
+        groups or partitions. The samples are kept in memory, so the history starts again when that node restarts.
+      responses:
+        '200':
+          description: The samples.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LagHistory'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster/backup:
     get:
       operationId: backupCluster
@@ -9695,6 +9717,25 @@ components:
         nodes:
           type: array
           items: {$ref: '#/components/schemas/NodeLoad'}
+    LagHistory:
+      type: object
+      required: [samples]
+      properties:
+        samples:
+          type: array
+          items: {$ref: '#/components/schemas/LagSample'}
+          description: Oldest first. There is no sample for a time at which the groups could not be listed.
+    LagSample:
+      type: object
+      required: [age_seconds, lag]
+      properties:
+        age_seconds: {type: number, format: double, description: The time since the sample was taken.}
+        lag: {type: integer, format: int64, description: The sum of the groups' lag.}
+        incomplete:
+          type: boolean
+          description: >-
+            True if `lag` may be too low, because a coordinator or a leader did not respond, or because the cluster had more
+            than 10,000 groups.
     LoadHistory:
       type: object
       required: [bucket_seconds, samples]

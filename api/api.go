@@ -106,6 +106,9 @@ type Deps struct {
 	SplitOps bool
 	// LoadHistory returns recent samples of the nodes' counters, oldest first. Nil: the history is empty.
 	LoadHistory func() []LoadSample
+	// LagHistory calls add for each recent sample, oldest first, with the lag of the groups and topics that visible
+	// accepts. The topic is empty if only the group matters. Nil: the history is empty.
+	LagHistory func(visible func(group, topic string) bool, add func(at time.Time, lag int64, incomplete bool))
 	// Queues are those of the cluster. Nil: there are none.
 	Queues Queues
 	// Mirrors are those of the cluster. Nil: there are none.
@@ -169,6 +172,7 @@ type Server struct {
 	tracer       trace.Tracer // nil: tracing is off
 	ready        func() []Check
 	loadHistory  func() []LoadSample
+	lagHistory   func(func(group, topic string) bool, func(time.Time, int64, bool))
 	checkStore   func(context.Context) []StoreCheck
 	backup       ContinuousBackup
 	backupKeys   func(backupID string) []secret.BackupKey
@@ -239,7 +243,7 @@ func newServer(d Deps) *Server {
 			AwaitMetadata: d.AwaitMetadata,
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
-		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
+		security: d.Security, loadHistory: d.LoadHistory, lagHistory: d.LagHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, anonymousKey, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
 		backup: d.ContinuousBackup, mirrors: d.Mirrors, schedules: d.Schedules, webhooks: d.Webhooks, holders: d.Holders,

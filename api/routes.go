@@ -206,6 +206,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/cluster", g.DescribeCluster, anyUser, noInput},
 		{"GET /v1/cluster/load", g.DescribeLoad, authz.OnCluster(auth.Describe), raw},
 		{"GET /v1/cluster/load/history", s.describeLoadHistory, authz.OnCluster(auth.Describe), noInput},
+		{"GET /v1/cluster/lag/history", handle(s.describeLagHistory), anyUser.And("counts only the groups and topics that the user may describe"), noInput},
 		{"POST /v1/cluster/controller", g.MoveController, authz.OnCluster(auth.Alter), jsonBody[gen.ControllerMove]().retried(replayed)},
 		{"POST /v1/cluster/elections", g.ElectLeaders, authz.OnCluster(auth.Alter), optionalBody[gen.Election]().retried(replayed)},
 		{

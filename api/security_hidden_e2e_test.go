@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -182,6 +183,37 @@ func TestChangesDoNotRevealConfigs(t *testing.T) {
 	} {
 		if a := n.send(c.as, c.what, c.body); a.StatusCode != c.status || strings.Contains(string(a.body), canaryConfig) {
 			t.Errorf("%s %s: %s, want %d without configs: %s", c.what, c.body, a.Status, c.status, a.body)
+		}
+	}
+}
+
+func TestLagHistoryOmitsHiddenGroupsAndTopics(t *testing.T) {
+	t.Parallel()
+	history := func(visible func(group, topic string) bool, add func(time.Time, int64, bool)) {
+		var total int64
+		for reader, lag := range map[[2]string]int64{{"shared", "mine"}: 1, {"shared", canary}: 20, {canary, "mine"}: 300} {
+			if visible(reader[0], reader[1]) {
+				total += lag
+			}
+		}
+		add(time.Now(), total, visible(canary, ""))
+	}
+	node := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(),
+		servertest.WithAPIDeps(func(d *api.Deps) { d.LagHistory = history }))
+	n := securedNode{t, node, header{"Authorization", node.Administrator()}}
+	for want, user := range map[string]header{
+		"{[{321 true}]}": n.admin, "{[{0 false}]}": n.user("bob", "allow describe cluster kafka-cluster"),
+		"{[{1 false}]}": n.user("alice", "allow describe topic mine", "allow describe group shared"),
+	} {
+		var got struct {
+			Samples []struct {
+				Lag        int64
+				Incomplete bool
+			}
+		}
+		n.send(user, "GET /v1/cluster/lag/history", "").want(http.StatusOK).decode(&got)
+		if fmt.Sprint(got) != want {
+			t.Errorf("%v, want %s", got, want)
 		}
 	}
 }

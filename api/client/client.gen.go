@@ -2405,6 +2405,24 @@ type NewToken struct {
 	Token string `json:"token"`
 }
 
+// LagHistory defines model for LagHistory.
+type LagHistory struct {
+	// Samples Oldest first. There is no sample for a time at which the groups could not be listed.
+	Samples []LagSample `json:"samples"`
+}
+
+// LagSample defines model for LagSample.
+type LagSample struct {
+	// AgeSeconds The time since the sample was taken.
+	AgeSeconds float64 `json:"age_seconds"`
+
+	// Incomplete True if `lag` may be too low, because a coordinator or a leader did not respond, or because the cluster had more than 10,000 groups.
+	Incomplete *bool `json:"incomplete,omitempty"`
+
+	// Lag The sum of the groups' lag.
+	Lag int64 `json:"lag"`
+}
+
 // Limits This node's limits. A topic's `max.message.bytes` may be lower.
 type Limits struct {
 	// AppendTimeoutSeconds How long a write waits for its acknowledgment, in seconds.

@@ -69,6 +69,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.ready.Store(false)
 	n.progress.close()
 	n.history.close()
+	n.lags.Close()
 	stopEnding := n.endStalledWaits()
 	for _, s := range n.services {
 		if !last || s != service(n.objects.backup) {
@@ -233,6 +234,7 @@ func (n *Node) fail(err error) {
 func (n *Node) Abort(ctx context.Context) error {
 	n.progress.close()
 	n.history.close()
+	n.lags.Close()
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
 	n.push.close(gone)

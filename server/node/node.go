@@ -47,6 +47,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/clustertime"
 	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/internal/schedule"
+	"github.com/chroniklog/chronik/server/node/internal/laghistory"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/schema"
@@ -204,6 +205,7 @@ type Node struct {
 	services  []service
 	progress  *progress
 	history   *loadHistory
+	lags      *laghistory.History
 	ready     atomic.Bool
 	fatal     atomic.Bool
 	leaving   atomic.Bool // it serves, but not for long
@@ -282,6 +284,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.warnOfInsecure()
 	n.watchProgress()
 	n.history = startLoadHistory(n.broker.Counters)
+	n.lags = laghistory.Start(n.groupFront(), n.broker)
 	n.ready.Store(true)
 	n.serve()
 	n.log.Info("ready", "http", n.loggedURL(), "kafka", n.KafkaAddr(), "node_id", n.cfg.NodeID, "cluster_id", n.dir.id.ClusterID,

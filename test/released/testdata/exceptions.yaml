@@ -8,6 +8,10 @@
     - "server: LedLogs.Excluded: new exported name"
     - "server: LedLogs.LeaderInDoubt: new exported name"
 
+- reason: The node samples the lag of groups, and only package api knows which groups and topics a user may describe.
+  changes:
+    - "api: Deps.LagHistory: new exported name"
+
 - reason: Package api cannot import server/internal, and borrows producer ids for uploads.
   changes:
     - "server/partition: BorrowedEpoch: new exported name"
