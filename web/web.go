@@ -18,7 +18,7 @@
 //	cluster/       the overview with its plots, and the nodes
 //	access/        login, the account, users, API tokens, ACLs and quotas
 //	records/       a topic's records: pages, live tail, writing, and search/
-//	queues/        work queues, their jobs, dead letters and webhook attempts
+//	queues/        work queues, their jobs, workers and webhook attempts
 //	schedules/     schedules and their runs
 //	mirrors/       mirrors, their topics and partitions, and promotion reports
 //	schemas/       subjects, their versions and differences, and registration

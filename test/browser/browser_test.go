@@ -58,6 +58,7 @@ func TestBrowser(t *testing.T) {
 		{"transactions", (*site).transactions},
 		{"overview", (*site).overview},
 		{"history", (*site).history},
+		{"lag history", (*site).lagHistory},
 		{"nodes", (*site).nodes},
 		{"problems", (*site).problems},
 		{"keyboard", (*site).keyboard},

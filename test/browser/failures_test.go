@@ -43,7 +43,7 @@ func TestBrowserFailures(t *testing.T) {
 	s.awaitAll(`[data-tile="Failing queues"] dd, [data-queue] [data-status]`, "1", "filter failing", "active")
 
 	s.show("queues/workers?where=json.n%3D%3D1||json.typo%3D%3D1")
-	s.awaitCount("[data-dead-letter]", 1)
+	s.awaitCount("[data-job=dead]", 1)
 	s.openDialog("Redrive all matches")
 	s.submit("Deliver again")
 	s.awaitText("Redriven records: 1. Records for which the expression could not be evaluated: 59. The first: ")

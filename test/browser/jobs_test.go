@@ -85,7 +85,8 @@ func (s *operator) inspect(name string) {
 	}
 }
 
-// An operator finds dead jobs, redrives some, changes single jobs, and purges and deletes the queue.
+// An operator finds dead jobs, redrives some, changes single jobs, and purges and deletes the queue. In a second
+// queue, the operator watches the workers, reads results, runs a delayed job and cancels others.
 func TestBrowserJobs(t *testing.T) {
 	t.Parallel()
 	s := startOperator(t)
@@ -97,6 +98,11 @@ func TestBrowserJobs(t *testing.T) {
 	s.changeJobs()
 	s.denyJobs()
 	s.purgeAndDelete()
+	s.createReports()
+	s.watchWorkers()
+	s.runDelayedJob()
+	s.cancelJobs()
+	s.duringUpgrade()
 }
 
 // killJobs makes offsets 0 to 59 of topic jobs dead in queue workers, and adds a delayed job at offset 60.
@@ -181,7 +187,7 @@ func (s *operator) replayOne() {
 }
 
 func (s *operator) redriveSome() {
-	const row, dead = "[data-dead-letter]", "[data-count=Dead] dd"
+	const row, dead = "[data-job=dead]", "[data-count=Dead] dd"
 	s.show("queues/workers")
 	s.awaitCount(row, 50)
 	s.awaitText(hostileHTML)
@@ -238,7 +244,7 @@ func (s *operator) changeJobs() {
 func (s *operator) denyJobs() {
 	viewer := s.user("viewer", `"operation":"describe","type":"group","name":"workers"`, `"operation":"describe","type":"topic","name":"jobs"`)
 	s.switchUser("viewer", viewer)
-	for view, buttons := range map[string]int{"": 7, "/attempts": 6, "/jobs/jobs/0/1": 3} {
+	for view, buttons := range map[string]int{"": 10, "/attempts": 6, "/jobs/jobs/0/1": 3} {
 		s.show("queues/workers" + view)
 		s.awaitText("chronik acl allow viewer read group:workers")
 		s.awaitCount("[data-lacking=true]", buttons)

@@ -55,7 +55,7 @@ func TestBrowserQueues(t *testing.T) {
 	s.shot("queues")
 
 	s.press("workers")
-	cells("[data-dead-letter]", "bad "+markup, "1", markup)
+	cells("[data-job=dead]", "bad "+markup, "1", markup)
 	s.checkAccessibility("queue")
 	s.shot("queue")
 

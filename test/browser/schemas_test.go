@@ -311,7 +311,7 @@ func (s *schemaSite) queue(endpoint string) {
 	s.call("POST", "/v1/queues/packers/ack", fmt.Sprintf(`{"reject":[{"receipt":%q}]}`, received.Records[0].Receipt))
 	s.call("PATCH", "/v1/queues/packers", fmt.Sprintf(`{"push":{"url":%q}}`, endpoint))
 	s.show("queues/packers")
-	s.awaitAll("[data-dead-letter] .clip", "9007199254740995", bigOrder)
+	s.awaitAll("[data-job=dead] .clip", "9007199254740995", bigOrder)
 	s.openDialog("Edit")
 	s.choose("value", "decoded")
 	s.press("Save")

@@ -211,7 +211,7 @@ func (s *operator) repairWebhook(e *webhookEndpoint) {
 		s.t.Errorf("the new URL got %q with %v", bodies, headers)
 	}
 	s.press("billing")
-	s.awaitAll("[data-dead-letter] th", "orders/0/0")
+	s.awaitAll("[data-job=dead] th", "orders/0/0")
 
 	e.Close()
 	s.call("POST", "/v1/topics/orders/records", `{"type":"sale"}`)

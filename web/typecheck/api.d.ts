@@ -77,6 +77,7 @@ declare namespace API {
     group: string; lag: number; members?: number; topics: string[]; committed?: number; error?: string;
     partitions?: PartitionProgress[]; // added by the console
   }
+  interface LagSample { age_seconds: number; lag: number; incomplete?: boolean }
   interface PartitionProgress { id: string; member?: string; committed: number; lag: number }
   interface GroupMember { topics: string[]; assignment: TopicPartition[] }
   interface GroupPartition extends TopicPartition {
@@ -102,7 +103,7 @@ declare namespace API {
   interface QueueRateLimit { deliveries: number; period_ms?: number }
   interface Queue extends QueueCounts {
     name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
-    timeout_ms?: number; max_age_ms?: number;
+    timeout_ms?: number; max_age_ms?: number; priority?: string; latest_per_key?: boolean; result_ttl_ms?: number;
     backoff_ms: number[]; dead_letter_topic?: string | null; dead_letter_owner?: string;
     ordering: string; paused: boolean; push?: QueuePush | null; where?: string; rate_limit?: QueueRateLimit | null;
     filter_error?: string; incomplete?: boolean; partitions?: QueuePartition[];
@@ -112,8 +113,14 @@ declare namespace API {
   interface Job extends TopicPartition {
     offset: number; state: string; detail?: string; deliveries?: number; redrives?: number; due_at?: string;
     locked_until?: string; last_error?: string; last_error_at?: string; last_traceback?: string; record?: Record;
+    worker?: string; started_at?: string; result_error?: string;
+    progress?: string; result?: string; // JSON text: see api/decoded.js
   }
-  interface DeadLetters { jobs: Job[]; failed?: number; first_failure?: string; next_page_token?: string }
+  interface QueueActivity {
+    workers: {name: string; locked: number}[]; history: {time: string; completed: number; failed: number}[];
+    incomplete?: boolean;
+  }
+  interface JobList { jobs: Job[]; failed?: number; first_failure?: string; next_page_token?: string }
   interface Attempt extends Partial<JobID> {
     time: string; duration_ms: number; result: string; url: string; node: number; webhook_id: string;
     delivery?: number; status?: number; error?: string; response?: string; response_truncated?: boolean;

@@ -7,8 +7,15 @@ export const getDecoded = (/** @type {string} */ path, /** @type {UI.RequestOpti
   get(path, {...options, query: {...options.query, value: 'decoded'}, parse: parseRecords});
 
 // parseRecords is JSON.parse for a record, or for a page or event with records.
-export function parseRecords(/** @type {string} */ text) {
-  const field = /[{,]"(?:key_)?json":/g; // cannot match inside a string, where quotes are escaped
+export const parseRecords = (/** @type {string} */ text) => parseKeeping(text, /[{,]"(?:key_)?json":/g);
+
+// parseJobs is JSON.parse for a job or a page of jobs. Their result and progress also stay JSON text.
+export const parseJobs = (/** @type {string} */ text) =>
+  parseKeeping(text, /[{,]"(?:json|key_json|result|progress)":/g);
+
+// parseKeeping keeps the text of each value that follows field, which cannot match inside a string, where quotes are
+// escaped.
+function parseKeeping(/** @type {string} */ text, /** @type {RegExp} */ field) {
   let quoted = '', done = 0;
   while (field.test(text)) {
     const start = field.lastIndex, end = endOfValue(text, start);

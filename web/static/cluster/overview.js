@@ -1,22 +1,21 @@
 // The Overview screen: cluster health, throughput and consumer lag.
 import {useRef} from 'preact/hooks';
-import {fetchGroups} from '../groups/fetch.js';
 import {Loaded, Notice} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {bytes, count, millis, short} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {listPollMs} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {Backup} from './backup.js';
 import {readCluster} from './context.js';
 import {DamageNotice} from './damage.js';
 import {IncidentCard} from './incidents.js';
+import {Lag} from './lag.js';
 import {MirrorNotices, ReadOnlyNotice} from './mirrors.js';
 import {NoControllerNotice, NodeTable} from './nodes.js';
 import {Plot} from './plot.js';
 import {RackNotices} from './racks.js';
-import {now, plotSamples, Rates, sampleMs} from './rates.js';
+import {Rates, sampleMs} from './rates.js';
 
 // Overview plots the rates of the node in the URL parameter node, or of all nodes together. Its children
 // follow the cluster's health.
@@ -29,6 +28,7 @@ export function Overview({query, children}) {
     ['Describe the cluster', curl('GET', '/v1/cluster')],
     ['Get the throughput counters and disk use of each node', curl('GET', '/v1/cluster/load')],
     ['Get the last five minutes of these counters', curl('GET', '/v1/cluster/load/history')],
+    ['Get the last hour of the consumer lag', curl('GET', '/v1/cluster/lag/history')],
     ['Get the state of the continuous backup', curl('GET', '/v1/storage')],
     ['Get this node’s Prometheus metrics', curl('GET', '/metrics')],
   ];
@@ -47,7 +47,7 @@ export function Overview({query, children}) {
       <${NodeTable} cluster=${cluster} disks=${rateLoad} />
       ${rateLoad.data && html`<${Backup} />`}
       <${Plots} node=${query.node ?? 'all'} load=${rateLoad} />
-      <${LagPlot} />`}
+      <${Lag} />`}
     <//>`;
 }
 
@@ -101,26 +101,6 @@ function RatePlots({columns: [at, records, written, read, p50, p99]}) {
         series=${[['appended', '--plot1'], ['read', '--plot2']]} />
       <${Plot} title="Commit time, including fsync" columns=${useStableColumns(at, p50, p99)} show=${millis}
         series=${[['p50', '--plot1'], ['p99', '--plot2']]} />
-    </div>`;
-}
-
-// LagPlot shows the total lag of all groups.
-function LagPlot() {
-  const columns = useRef([[], []]);
-  const {data, error} = useLoad(async (signal) => {
-    const {items, more} = await fetchGroups(signal);
-    const row = [now(), items.reduce((sum, g) => sum + (g.lag ?? 0), 0)];
-    columns.current = columns.current.map((column, i) => [...column.slice(1 - plotSamples), row[i]]);
-    return {columns: columns.current, length: items.length, more};
-  }, [], (list) => listPollMs(list?.length ?? 0));
-  if (!data) return html`<${Notice} problem=${error} />`;
-  const behind = (n) => (n === null ? '–' : short(n));
-  return html`
-    <h2>Consumer groups</h2>
-    <${Notice} problem=${error} />
-    <div class="plots">
-      <${Plot} title=${data.more ? `Lag of the first ${data.length} groups` : 'Total lag, in records'}
-        columns=${data.columns} show=${behind} series=${[['lag', '--plot2']]} />
     </div>`;
 }
 

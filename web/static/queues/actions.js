@@ -1,52 +1,15 @@
-// The dialogs that redrive, purge or delete a queue, or rotate its signing secret.
-import {useEffect, useRef, useState} from 'preact/hooks';
+// The dialogs that purge or delete a queue, or rotate its signing secret.
+import {useState} from 'preact/hooks';
 import {SecretDialog} from '../access/secret.js';
 import {del, patch, post} from '../api/client.js';
 import {curl} from '../ui/curl.js';
-import {count, escapeBidi} from '../ui/format.js';
+import {count} from '../ui/format.js';
 import {FormDialog, TypedConfirm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useInputs} from '../ui/inputs.js';
 import {href, navigate} from '../ui/route.js';
 
 /** @typedef {UI.Dialog & {queue: API.Queue, report: (result: string) => void}} Props */
-/** @typedef {{redriven: number, failed: number, first_failure?: string, token?: string, closed: boolean}} Progress */
-
-const records = (/** @type {number} */ n) => `${count(n)} dead ${n === 1 ? 'record' : 'records'}`;
-
-// failureText describes the dead jobs that a search or a redrive has left out because its expression failed.
-export const failureText = (/** @type {{failed?: number, first_failure?: string}} */ {failed, first_failure: first}) =>
-  `Records for which the expression could not be evaluated: ${count(failed)}. The first: ${escapeBidi(first)}`;
-
-// Redrive delivers the given jobs again, or those that match where, or else all dead ones. A search takes several
-// requests: closing the dialog stops it, and after an error it continues where it was.
-export function Redrive(/** @type {Props & {jobs?: API.JobID[], where?: string}} */
-  {queue, jobs, where, report, close}) {
-  const vars = {queue: queue.name}, body = jobs ? {jobs} : where ? {where} : undefined;
-  const progress = useRef(/** @type {Progress} */ ({redriven: 0, failed: 0, closed: false})).current;
-  useEffect(() => () => { progress.closed = true; }, []);
-  const submit = async () => {
-    do {
-      const page = await post('/v1/queues/{queue}/redrive',
-        {vars, body: body && {...body, page_token: progress.token}});
-      progress.redriven += page.redriven;
-      progress.failed += page.failed ?? 0;
-      progress.first_failure ??= page.first_failure;
-      progress.token = page.next_page_token;
-      report([`Redriven records: ${count(progress.redriven)}`, progress.token && 'The search is not finished',
-        progress.failed && failureText(progress)].filter(Boolean).join('. '));
-    } while (progress.token && !progress.closed);
-    if (!progress.closed) close();
-  };
-  return html`
-    <${FormDialog} title="Redrive dead records" button="Deliver again" submit=${submit} close=${close}
-      commands=${[['Redrive', curl('POST', '/v1/queues/{queue}/redrive', {vars, body})]]}>
-      <p>This delivers ${where ? html`every dead record that matches <code>${where}</code>`
-        : records(jobs?.length ?? queue.dead)} again, with a new delivery count. Fix the cause of the failures
-        ${' '}first.</p>
-      <p>Other readers of the queue's topics see no duplicates, and the dead-letter topic keeps its copies.</p>
-    <//>`;
-}
 
 // Purge cancels all unfinished jobs.
 export function Purge(/** @type {Props} */ {queue, report, close}) {
@@ -73,8 +36,8 @@ export function DeleteQueue(/** @type {Props} */ {queue, close}) {
   return html`
     <${TypedConfirm} title="Delete queue" name=${queue.name} button="Delete permanently" submit=${submit}
       close=${close} commands=${[['Delete the queue', curl('DELETE', '/v1/queues/{queue}', {vars})]]}>
-      <p>This deletes the queue, the state of its jobs and its webhook history. Its topics and its dead-letter topic
-        ${' '}remain.</p>
+      <p>This deletes the queue, the state of its jobs and its webhook history. Its topics remain, as do the topics of
+        ${' '}its dead letters and results.</p>
       <p>Stop the workers first. A worker that names topics creates the queue again, at the earliest record.</p>
     <//>`;
 }

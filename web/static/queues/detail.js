@@ -1,4 +1,4 @@
-// The screen for one queue: its counts, failures and settings, the actions on it, and tabs for its dead letters,
+// The screen for one queue: its counts, failures, settings and activity, the actions on it, and tabs for its jobs,
 // webhook attempts and partitions.
 import {useState} from 'preact/hooks';
 import {get, patch} from '../api/client.js';
@@ -11,12 +11,15 @@ import {PauseButton} from '../ui/pause.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {toOperate} from './access.js';
-import {DeleteQueue, Purge, Redrive, RotateSecret} from './actions.js';
+import {DeleteQueue, Purge, RotateSecret} from './actions.js';
+import {Activity} from './activity.js';
 import {Attempts, TestRequest, useHasAttempts} from './attempts.js';
+import {Redrive} from './bulk.js';
 import {CountCells, countColumns, CountTiles} from './counts.js';
-import {DeadLetters} from './deadletters.js';
 import {QueueForm} from './form.js';
 import {FindJob} from './job.js';
+import {Jobs, jobViews} from './jobs.js';
+import {jobsHref} from './links.js';
 import {rateText, span} from './settings.js';
 import {describeBlocked, Status} from './status.js';
 
@@ -43,10 +46,13 @@ export function Queue(/** @type {{name: string, part?: string, query: UI.Query}}
   const commands = [
     ['Describe the queue', curl('GET', '/v1/queues/{queue}', {vars})],
     [`${toggleName} it`, curl('PATCH', '/v1/queues/{queue}', change)],
+    ['Get its workers and recent throughput', curl('GET', '/v1/queues/{queue}/activity', {vars})],
   ];
   const hasAttempts = useHasAttempts(current);
+  const state = Object.hasOwn(jobViews, part) ? part : 'dead';
+  const search = {q: query.q, key: query.key, where: query.where, input: query.input}; // to find a job in any state
   const tabs = [
-    ['dead', 'Dead letters', href(['queues', name])],
+    ...Object.entries(jobViews).map(([id, {tab}]) => [id, tab, jobsHref(name, id, search)]),
     ...(hasAttempts || part === 'attempts' ? [['attempts', 'Attempts', href(['queues', name, 'attempts'])]] : []),
     ['partitions', 'Partitions', href(['queues', name, 'partitions'])],
   ];
@@ -75,10 +81,13 @@ export function Queue(/** @type {{name: string, part?: string, query: UI.Query}}
           <${GuardedButton} ...${operates} onClick=${opens(TestRequest)}>Send a test request<//>
           <${GuardedButton} ...${operates} onClick=${opens(RotateSecret)}>Rotate secret<//>
         </div>`}
-      <div class="spaced"><${Tabs} tabs=${tabs} at=${part} /></div>
-      ${part === 'partitions' ? html`<${Partitions} partitions=${queue.partitions ?? []} />`
-        : part === 'attempts' ? html`<${Attempts} queue=${queue} query=${query} />`
-          : html`<${DeadLetters} ...${{queue, query, version, report}} />`}`}
+      <${Activity} queue=${queue} />
+      <div class="spaced tabbed">
+        <${Tabs} tabs=${tabs} at=${part} />
+        ${part === 'partitions' ? html`<${Partitions} partitions=${queue.partitions ?? []} />`
+          : part === 'attempts' ? html`<${Attempts} queue=${queue} query=${query} />`
+            : html`<${Jobs} key=${state} ...${{queue, state, query, version, reload}} />`}
+      </div>`}
     <//>
     ${open && html`<${open.dialog} queue=${current} report=${report} saved=${close} close=${close} />`}`;
 }
@@ -109,10 +118,11 @@ function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, inco
 const topicLink = (/** @type {string} */ topic) => html`<a href=${href(['topics', topic])}>${topic}</a>`;
 
 function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
-  const deadLetters = queue.dead_letter_topic;
+  const deadLetters = queue.dead_letter_topic, separator = queue.priority ? ', then ' : ', ';
   return html`<${Facts} title="Settings" facts=${[
     ['Status', html`<${Status} of=${queue} />`],
-    ['Topics', queue.topics.map((topic, i) => html`${i > 0 && ', '}${topicLink(topic)}`)],
+    ['Topics', queue.topics.map((topic, i) => html`${i > 0 && separator}${topicLink(topic)}`)],
+    ['Priority', queue.priority ?? 'none'],
     ['Filter', queue.where ? html`<code>${queue.where}</code>` : 'none'],
     ['From', queue.from],
     ['Rate limit', queue.rate_limit ? rateText(queue.rate_limit) : 'none'],
@@ -123,6 +133,8 @@ function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
     ['Max locked', count(queue.max_locked)],
     ['Backoff', queue.backoff_ms.map(span).join(', ') || 'none'],
     ['Ordering', queue.ordering],
+    ['Latest per key', queue.latest_per_key ? 'yes' : 'no'],
+    ['Result TTL', span(queue.result_ttl_ms) || 'no results'],
     ['Dead-letter topic', deadLetters ? topicLink(deadLetters) : deadLetters === null ? 'none' : '–'],
     ['Dead-letter owner', queue.dead_letter_owner ?? '–'],
   ]} />`;

@@ -17,7 +17,7 @@ export function QueueForm(/** @type {UI.Dialog & {queue?: API.Queue, saved: (nam
   {queue, saved, close}) {
   const [before] = useState(() => formOf(queue));
   const [secret, setSecret] = useState('');
-  const inputs = useInputs(before), {form, text, checkbox} = inputs;
+  const inputs = useInputs(before), {form, text, select, checkbox} = inputs;
   const vars = {queue: queue?.name ?? form.name.trim()};
   if (secret) return html`<${SecretDialog} title="Signing secret" text=${secret} close=${() => saved(vars.queue)} />`;
   /** @type {(body: object) => Promise<API.Queue & {warnings?: string[]}>} */
@@ -39,7 +39,10 @@ export function QueueForm(/** @type {UI.Dialog & {queue?: API.Queue, saved: (nam
       commands=${body ? [[what, command]] : []}>
       <div class="fields">
         ${!queue && text('name', 'Name', {required: true, autofocus: true, pattern: '.*\\S.*'})}
-        ${text('topics', 'Topics', {required: !queue, autofocus: Boolean(queue), hint: 'Separated by commas'})}
+        ${text('topics', 'Topics', {required: !queue, autofocus: Boolean(queue),
+          hint: form.priority === 'topics' ? 'Separated by commas, most urgent first' : 'Separated by commas'})}
+        ${select('priority', 'Priority', {none: 'none', topics: 'topics: earlier topics go first'},
+          form.priority === 'topics' ? 'A topic waits while an earlier topic has jobs' : 'The topics take turns')}
       </div>
       ${text('where', 'Filter', {rows: 1,
         hint: 'Deliver only records that match a CEL expression, such as json.type == "paid". Empty delivers all.'})}
@@ -125,7 +128,9 @@ function DeliveryFields(/** @type {{inputs: Inputs, hiddenTopic?: boolean}} */
       <div class="fields">
         ${text('timeLimit', 'Time limit', {placeholder: 'no limit', hint: 'How long a worker may run a job'})}
         ${text('maxAge', 'Max age', {placeholder: 'no limit', hint: 'Older jobs are not delivered'})}
+        ${text('resultTTL', 'Result TTL', {placeholder: 'no results', hint: 'How long a job’s result is kept'})}
       </div>
+      ${checkbox('latest', 'Latest per key: skip a waiting or delayed job once its key has a later job')}
       ${checkbox('letters', 'Copy dead jobs to a topic')}
       ${form.letters && text('letterTopic', 'Dead-letter topic',
         {placeholder: hiddenTopic ? 'unchanged' : (form.name.trim() || 'NAME') + '.dead'})}

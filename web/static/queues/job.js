@@ -1,11 +1,12 @@
 // The screen for one job, and the dialog that looks one up.
 import {useState} from 'preact/hooks';
 import {get, post} from '../api/client.js';
-import {getDecoded} from '../api/decoded.js';
+import {getDecoded, parseJobs} from '../api/decoded.js';
+import {HighlightedJSON} from '../records/content.js';
 import {RecordDetails} from '../records/details.js';
 import {Facts, Loaded, NameHeading} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count, escapeBidi} from '../ui/format.js';
+import {count, escapeBidi, prettyJSON} from '../ui/format.js';
 import {FormDialog} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useInputs} from '../ui/inputs.js';
@@ -14,7 +15,7 @@ import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {requireRead, toOperate} from './access.js';
 import {Attempts, useHasAttempts} from './attempts.js';
-import {jobHref, jobName} from './links.js';
+import {jobHref, jobName, timeOf} from './links.js';
 
 const path = '/v1/queues/{queue}/jobs/{topic}/{partition}/{offset}';
 
@@ -55,8 +56,8 @@ export function Job(/** @type {{name: string, parts: string[], query: UI.Query}}
   const load = useLoad(async (signal) => {
     const queue = await get('/v1/queues/{queue}', {vars, signal});
     await requireRead(queue);
-    return {queue, job: await get(path, {vars, signal})};
-  }, [], 2000);
+    return {queue, job: await get(path, {vars, signal, parse: parseJobs})};
+  }, [], (data) => (data?.job.result ? 30_000 : 2000)); // a result can be large, and counts toward the user's quota
   const [open, setOpen] = /** @type {UI.State<Action | undefined>} */ (useState());
   const [result, setResult] = useState('');
   const hasAttempts = useHasAttempts(load.data?.queue, id);
@@ -89,8 +90,6 @@ export function Job(/** @type {{name: string, parts: string[], query: UI.Query}}
       <//>`}`;
 }
 
-const timeOf = (/** @type {string | undefined} */ at) => at && html`<time title=${at}>${clock(Date.parse(at))}</time>`;
-
 function State(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) {
   const [severity, meaning] = states[job.state] ?? ['', ''];
   const facts = [
@@ -98,6 +97,8 @@ function State(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) {
     ['Deliveries', count(job.deliveries)],
     ['Redrives and resends', count(job.redrives ?? 0)],
     ['Due', timeOf(job.due_at)],
+    ['Worker', escapeBidi(job.worker)],
+    ['Started', timeOf(job.started_at)],
     ['Locked until', timeOf(job.locked_until)],
     ['Last error', job.last_error &&
       html`${timeOf(job.last_error_at)} <span class="bad">${escapeBidi(job.last_error)}</span>`],
@@ -107,10 +108,22 @@ function State(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) {
   return html`
     <${Facts} title="Delivery" facts=${facts.filter(([, value]) => value)} />
     <p class="muted">${meaning}${held && ' The queue is paused.'}</p>
+    <${Document} title="Progress" json=${job.progress} />
+    <${Document} title="Result" json=${job.result} />
+    ${job.result_error && html`<h2>Result</h2>
+      <p class="notice warn" data-result-error>No result is available: ${escapeBidi(job.result_error)}</p>`}
     ${job.last_traceback && html`<h2>Traceback</h2>
       <div class="details panel"><pre tabindex="0" data-traceback>${escapeBidi(job.last_traceback)}</pre></div>`}
     ${queue.push && job.last_error && html`<p class="muted small">Deliveries omits the failed attempts that do not count
       ${' '}toward the limit, such as those while the endpoint is down.</p>`}`;
+}
+
+// Document shows JSON text from a worker or an endpoint.
+function Document(/** @type {{title: string, json?: string}} */ {title, json}) {
+  return json !== undefined && html`
+    <h2>${title}</h2>
+    <div class="details panel"><pre tabindex="0" data-document=${title}><${HighlightedJSON}
+      json=${escapeBidi(prettyJSON(json) ?? json)} /></pre></div>`;
 }
 
 function JobRecord(/** @type {{queue: string, job: API.Job}} */ {queue, job: {topic, partition, offset, state}}) {

@@ -24,6 +24,7 @@ export const formOf = ({push, rate_limit: rate, backoff_ms: backoff, ...queue} =
   lock: span(queue.lock_ms), deliveries: String(queue.max_deliveries ?? ''), locked: String(queue.max_locked ?? ''),
   backoff: backoff ? backoff.map(span).join(', ') || 'none' : '', ordering: queue.ordering ?? 'none',
   timeLimit: span(queue.timeout_ms), maxAge: span(queue.max_age_ms), stateFrom: '',
+  priority: queue.priority ?? 'none', latest: queue.latest_per_key ? 'on' : '', resultTTL: span(queue.result_ttl_ms),
   rate: String(rate?.deliveries ?? ''), period: span(rate?.period_ms),
   letters: queue.dead_letter_topic === null ? '' : 'on', letterTopic: queue.dead_letter_topic ?? '', paused: '',
   push: push ? 'on' : '', url: push?.url ?? '', concurrency: String(push?.concurrency ?? ''),
@@ -71,6 +72,9 @@ const queueParsers = {
   backoff_ms: [['backoff'], ({backoff}) => (backoff === '' ? null : backoff.toLowerCase() === 'none' ? []
     : parseList(backoff, /,/).map((delay) => parseSpan('Backoff', delay)))],
   ordering: [['ordering'], ({ordering}) => ordering],
+  priority: [['priority'], ({priority}) => priority],
+  latest_per_key: [['latest'], ({latest}) => Boolean(latest)],
+  result_ttl_ms: [['resultTTL'], ({resultTTL}) => parseSpan('Result TTL', resultTTL)],
   rate_limit: [['rate', 'period'], parseRate],
   dead_letter_topic: [['letters', 'letterTopic'], (form) =>
     (form.letters ? form.letterTopic || form.name + '.dead' : null)],
@@ -116,6 +120,7 @@ export function changeOf(/** @type {Form} */ typed, /** @type {Form} */ before) 
   const form = Object.fromEntries(Object.entries(typed).map(([input, text]) => [input, text.trim()]));
   /** @type {Change} */
   const change = changedFields(queueParsers, form, before);
+  if (change.priority === 'topics') change.topics = queueParsers.topics[1](form); // only a request gives their order
   if (!form.push) return before.push ? {...change, push: null} : change;
   /** @type {Credentials & Record<string, unknown>} */
   const push = changedFields(pushParsers, form, before);

@@ -17,6 +17,10 @@ const blockedReasons = {
     label: 'filter waiting', cause: 'The filter cannot be applied to the next record of a partition.',
     action: 'Fix the error of the filter. The partition waits, so the record is not skipped.',
   },
+  result_failed: {
+    label: 'result failed', cause: 'The result of a job could not be written to the queue’s topic of results.',
+    action: 'See the last failure under Partitions, and check the topic whose name is the queue’s plus .results.',
+  },
   dead_letter_failed: {
     label: 'dead letter failed', cause: 'A dead record could not be written to the dead-letter topic.',
     action: 'See the last failure under Partitions. The dead-letter owner needs Write, and the record must be valid.',
