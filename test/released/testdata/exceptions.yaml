@@ -91,7 +91,9 @@
   changes:
     - "server/internal/domain: Mutation.AcknowledgesWithoutLease: new exported name"
     - "server/queue/internal/delivery: Mutation.HandsOverNoLocks: new exported name"
+    - "server/queue/internal/delivery: Mutation.KeepsSuperseded: new exported name"
     - "server/queue/internal/delivery: Mutation.UnstoredLocks: new exported name"
+    - "server/queue/internal/delivery: Mutation.UnstoredResults: new exported name"
 
 - reason: Only package meta can define a command, and its planner needs the private loads of the brokers.
   changes:
@@ -458,3 +460,37 @@
     - "server: Local.Erase: new exported name"
     - "server: Local.ErasedTo: new exported name"
     - "server: Local.KeyStream: new exported name"
+
+- reason: Results, lists of jobs and priorities extend the released types of queues, which the API, the Kafka listener and webhooks use.
+  changes:
+    - "server/queue: AcquireRequest.Untried: new exported name"
+    - "server/queue: AcquireRequest.Worker: new exported name"
+    - "server/queue: Activity.History: new exported name"
+    - "server/queue: Activity.Incomplete: new exported name"
+    - "server/queue: Activity.Workers: new exported name"
+    - "server/queue: Activity: new exported name"
+    - "server/queue: Job.Progress: new exported name"
+    - "server/queue: Job.Result: new exported name"
+    - "server/queue: Job.ResultError: new exported name"
+    - "server/queue: Job.StartedAt: new exported name"
+    - "server/queue: Job.Worker: new exported name"
+    - "server/queue: MaxProgressBytes: new exported name"
+    - "server/queue: MaxResultBytes: new exported name"
+    - "server/queue: Minute.Completed: new exported name"
+    - "server/queue: Minute.Failed: new exported name"
+    - "server/queue: Minute.Number: new exported name"
+    - "server/queue: Minute: new exported name"
+    - "server/queue: Outcome.Value: new exported name"
+    - "server/queue: ReceiveRequest.Worker: new exported name"
+    - "server/queue: Received.KeepsResult: new exported name"
+    - "server/queue: ResultTopic: new exported name"
+    - "server/queue: Service.Activity: new exported name"
+    - "server/queue: Service.AwaitJob: new exported name"
+    - "server/queue: Service.ChangeJobs: new exported name"
+    - "server/queue: Service.Jobs: new exported name"
+    - "server/queue: Settings.ByPriority: new exported name"
+    - "server/queue: Settings.LatestPerKey: new exported name"
+    - "server/queue: Settings.Rank: new exported name"
+    - "server/queue: Settings.ResultTTL: new exported name"
+    - "server/queue: Settings.TopicOrder: new exported name"
+    - "server/topicconfig: Results: new exported name"
