@@ -34,18 +34,19 @@ type Leader struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	cachedBytes atomic.Int64  // of all batchCaches
-	resultBytes atomic.Int64  // of all pendingResults
-	latestDebt  atomic.Int64  // see skipSuperseded
-	dispatched  atomic.Int64  // partitions with a MatchWatch
-	unloaded    atomic.Bool   // loadAll may have work
-	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
-	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
-	scanSlots   chan struct{} // limits those that filter in the background
-	scheduled   chan struct{} // signals that wakeAt is no longer delivery.Never
-	watchers    watchers
-	workers     workerTable
-	memory      delayMemory
+	cachedBytes    atomic.Int64  // of all batchCaches
+	resultBytes    atomic.Int64  // of all pendingResults
+	resultBuilders sync.Pool     // of *record.Builder
+	latestDebt     atomic.Int64  // see skipSuperseded
+	dispatched     atomic.Int64  // partitions with a MatchWatch
+	unloaded       atomic.Bool   // loadAll may have work
+	wakeAt         atomic.Int64  // no partition's wakeAt is earlier
+	letterSlots    chan struct{} // limits the partitions that write dead letters at the same time
+	scanSlots      chan struct{} // limits those that filter in the background
+	scheduled      chan struct{} // signals that wakeAt is no longer delivery.Never
+	watchers       watchers
+	workers        workerTable
+	memory         delayMemory
 
 	ownerSearches ownerSearches // belongs to recoverOwners
 

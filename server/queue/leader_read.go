@@ -116,8 +116,20 @@ func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk,
 	if c.end <= offset {
 		return nil, errNotReadable
 	}
-	p.cache.add(c, func(old *chunk) bool { return old.log == p.source() && p.state.AnyAvailable(old.first, old.end) })
+	p.cache.add(c, p.needsChunk)
 	return c, nil
+}
+
+// needsChunk also keeps locked records if the queue has results, because each accept reads its record.
+func (p *ledPartition) needsChunk(c *chunk) bool {
+	if c.log != p.source() {
+		return false
+	}
+	if p.queue.Settings.ResultTTL > 0 {
+		offset, ok := p.state.NextUnfinished(c.first)
+		return ok && offset < c.end
+	}
+	return p.state.AnyAvailable(c.first, c.end)
 }
 
 func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {

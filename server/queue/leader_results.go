@@ -190,6 +190,7 @@ func (p *ledPartition) reserveResults(round *resultRound) (valid []*pendingResul
 	if round == nil {
 		return nil
 	}
+	valid = make([]*pendingResult, 0, len(round.list))
 	for _, pending := range round.list {
 		_, ok := p.state.Reserve(pending.ack, 2*resultTimeout)
 		pending.expired = pending.expired || !ok
@@ -236,7 +237,12 @@ func (p *ledPartition) appendResults(q *Queue, list []*pendingResult) error {
 	defer cancel()
 	topic, err := p.l.catalog.openResultTopic(ctx, q)
 	var appends []*replica.Pending
-	builder, now := record.NewBuilder(record.CodecNone), p.l.o.Now().UnixMilli()
+	builder, ok := p.l.resultBuilders.Get().(*record.Builder)
+	if !ok {
+		builder = record.NewBuilder(record.CodecNone)
+	}
+	defer p.l.resultBuilders.Put(builder)
+	now := p.l.o.Now().UnixMilli()
 	for err == nil && len(list) > 0 {
 		for builder.Reset(0, 0); len(list) > 0 && builder.Len() < resultBatchBytes; list = list[1:] {
 			p.results.encoder.Append(builder, now, list[0].offset, &list[0].Result)

@@ -86,6 +86,9 @@ func (s *Service) groupAcks(q *Queue, acks []ReceiptAck) (results []error, group
 				continue
 			}
 			g = &ackGroup{partitionAcks: partitionAcks{topicID: r.topic, index: r.partition}, results: results}
+			if len(groups) == 0 { // Most requests are for one partition.
+				g.acks, g.positions = make([]Ack, 0, len(acks)), make([]int, 0, len(acks))
+			}
 			byPartition[key], groups = g, append(groups, g)
 		}
 		ack.Traceback = delivery.StoredTraceback(ack.Traceback)

@@ -140,7 +140,8 @@ func (c *jobClient) receive(ctx context.Context) (n int, err error) {
 		if c.result == "" {
 			c.receipts = append(append(append(c.receipts, '"'), receipt...), '"', ',')
 		} else {
-			c.receipts = fmt.Appendf(c.receipts, `{"receipt":"%s","result":%s},`, receipt, c.result)
+			c.receipts = append(append(c.receipts, `{"receipt":"`...), receipt...)
+			c.receipts = append(append(append(c.receipts, `","result":`...), c.result...), '}', ',')
 		}
 	}
 }
