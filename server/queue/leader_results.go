@@ -43,18 +43,27 @@ type pendingResult struct {
 
 // resultRound is the results that share a write.
 type resultRound struct {
-	list  []*pendingResult
-	bytes int64
-	done  chan struct{}
-	state *writeRound // that stores their accepts; set before done is closed
+	list     []*pendingResult
+	byOffset map[int64]*pendingResult
+	bytes    int64
+	done     chan struct{}
+	state    *writeRound // that stores their accepts; set before done is closed
+}
+
+// find returns the valid accept of an offset, or nil. The round may be nil.
+func (r *resultRound) find(offset int64) *pendingResult {
+	if r == nil || r.byOffset[offset] == nil || r.byOffset[offset].expired {
+		return nil
+	}
+	return r.byOffset[offset]
 }
 
 // pendingResults belongs to a ledPartition.
 type pendingResults struct {
-	byOffset          map[int64]*pendingResult
 	writing, upcoming *resultRound
 	source, sequence  uint64 // see result.Result
 	bytes             int64
+	lastSize          int   // of the previous round
 	failure           error // of the latest attempt; the partition delivers nothing until one succeeds
 	encoder           result.Encoder
 }
@@ -95,7 +104,7 @@ func (p *ledPartition) deferAccept(a *Ack) (*pendingResult, error) {
 	if !ok || p.l.o.Mutation.UnstoredResults {
 		return nil, nil
 	}
-	if first := r.byOffset[it.Offset]; first != nil && !first.expired { // A second record could change a result that a client has read.
+	if first := cmp.Or(r.upcoming.find(it.Offset), r.writing.find(it.Offset)); first != nil { // A second record could change a result that a client has read.
 		first.ack = ack
 		return first, nil
 	}
@@ -111,13 +120,10 @@ func (p *ledPartition) deferAccept(a *Ack) (*pendingResult, error) {
 		return nil, p.unavailable("read", err)
 	}
 	if r.upcoming == nil {
-		r.upcoming = &resultRound{done: make(chan struct{})}
-	}
-	if r.byOffset == nil {
-		r.byOffset = map[int64]*pendingResult{}
+		r.upcoming = &resultRound{done: make(chan struct{}), byOffset: make(map[int64]*pendingResult, r.lastSize), list: make([]*pendingResult, 0, r.lastSize)}
 	}
 	size := int64(len(a.Value))
-	pending.round, r.byOffset[it.Offset] = r.upcoming, pending
+	pending.round, r.upcoming.byOffset[it.Offset] = r.upcoming, pending
 	r.upcoming.list = append(r.upcoming.list, pending)
 	r.upcoming.bytes += size
 	p.countResults(size)
@@ -150,7 +156,7 @@ func (p *ledPartition) identify(it delivery.Item, r *result.Result) error {
 func (p *ledPartition) followResults() {
 	if r := &p.results; r.writing == nil && r.upcoming != nil {
 		round := r.upcoming
-		r.writing, r.upcoming = round, nil
+		r.writing, r.upcoming, r.lastSize = round, nil, len(round.list)
 		p.l.wg.Go(func() { p.writeResults(round) })
 	}
 }
@@ -206,9 +212,6 @@ func (p *ledPartition) applyAccepts(round *resultRound) {
 	for _, pending := range round.list {
 		_ = p.recall(pending.ack.First, pending.ack.Last) // A record that stays parked makes the accept invalid.
 		pending.expired = pending.expired || !p.state.Acknowledge(pending.ack)
-		if r.byOffset[pending.offset] == pending {
-			delete(r.byOffset, pending.offset)
-		}
 	}
 	p.countResults(-round.bytes)
 	r.writing, round.state = nil, p.currentRound()

@@ -14,7 +14,7 @@ import (
 )
 
 // sampleResult has 200 bytes.
-func sampleResult() string { return `{"text":"` + strings.Repeat("x", 189) + `"}` }
+func sampleResult() string { return `{"text":"` + strings.Repeat("one word ", 21) + `"}` }
 
 func resultGoals() []goal {
 	return []goal{

@@ -128,6 +128,9 @@ func valid(b []byte) bool {
 
 // appendCompact appends a valid document without the white space between its tokens.
 func appendCompact(dst, doc []byte) []byte {
+	if isCompact(doc) {
+		return append(dst, doc...)
+	}
 	// A document may have lone surrogates, which jsontext counts as invalid UTF-8.
 	dst, err := jsontext.AppendFormat(dst, doc,
 		jsontext.PreserveRawStrings(true), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
@@ -135,4 +138,18 @@ func appendCompact(dst, doc []byte) []byte {
 		panic("recordjson: a valid document cannot be compacted: " + err.Error())
 	}
 	return dst
+}
+
+// isCompact reports whether a valid document has white space only in its strings. That is faster than compacting it.
+func isCompact(doc []byte) bool {
+	for i := 0; i < len(doc); i++ {
+		if doc[i] <= ' ' {
+			return false
+		}
+		if doc[i] == '"' {
+			end, _ := jsonscan.String(doc, i)
+			i = max(i, end-1)
+		}
+	}
+	return true
 }
