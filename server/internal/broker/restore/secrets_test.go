@@ -25,7 +25,7 @@ var definitions = map[string]struct {
 		"/subscriptions":         "topic_id generation earliest copied origins",
 		"/subscriptions/origins": "offset generation",
 		"/settings": `topics from lock timeout max_age max_deliveries max_locked backoff dead_letter_topic dead_letter_owner order_by_key paused
-			read_uncommitted where where_owner rate_limit push kafka_configs`,
+			read_uncommitted where where_owner rate_limit push kafka_configs result_ttl by_priority topic_order latest_per_key`,
 		"/settings/from":              "latest time age",
 		"/settings/rate_limit":        "deliveries period",
 		"/settings/dead_letter_owner": "principal " + loginFields,
