@@ -12,7 +12,6 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/wait"
@@ -21,14 +20,23 @@ import (
 // withMirrors lets nodes mirror other test nodes, and synchronize often. It also keeps their Kafka
 // addresses across restarts, so that they can be sources.
 func withMirrors(t *testing.T) Option {
+	fixAddress := withFixedKafkaAddress(t)
+	return func(o *options) {
+		fixAddress(o)
+		o.cfg.MirrorAllow = []string{"127.0.0.0/8"}
+		WithTuning(node.Tuning{MirrorInterval: 100 * time.Millisecond})(o)
+	}
+}
+
+// withFixedKafkaAddress keeps each node's Kafka address across restarts.
+func withFixedKafkaAddress(t *testing.T) Option {
 	host := loopback.New()
 	return func(o *options) {
 		address, err := host.Address()
 		if err != nil {
 			t.Fatal(err)
 		}
-		WithConfig(func(c *config.Config) { c.MirrorAllow, c.Kafka = []string{"127.0.0.0/8"}, address })(o)
-		WithTuning(node.Tuning{MirrorInterval: 100 * time.Millisecond})(o)
+		o.cfg.Kafka = address
 	}
 }
 

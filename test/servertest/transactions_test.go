@@ -200,7 +200,7 @@ func TestLeaderLostInTransaction(t *testing.T) {
 // Records are moved from topic to topic exactly once, though nodes die.
 func TestExactlyOnce(t *testing.T) {
 	parallel(t)
-	c := StartCluster(t, 3)
+	c := StartCluster(t, 3, withFixedKafkaAddress(t)) // franz-go retries an EndTxn at its coordinator's old address.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for _, topic := range []string{"in", "out"} {

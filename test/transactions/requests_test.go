@@ -78,6 +78,10 @@ func TestRequestIsCarriedOutOnce(t *testing.T) {
 			t.Errorf("%s: a repeat has %q %v %v, want %q", id, again, duplicate, err, answer)
 		}
 		want = append(want, everywhere(body)...)
+		wait.Until(t, "the markers are written, which frees the producer", func() bool {
+			open, err := w.f.List(w.ctx, transactions.Listing{Prefix: "http.", Open: true})
+			return err == nil && len(open) == 0
+		})
 	}
 	w.reads(want...)
 	_, _, err := w.try("order-1", "another body", 0)
