@@ -8934,7 +8934,7 @@ components:
       required: [receipt]
       properties:
         receipt: {type: string}
-        result: {description: 'Any JSON value of up to 256 KiB. The first accept of a job decides its result. Defaults to null.'}
+        result: {description: 'Any JSON value of up to 256 KiB. The first accept of a job decides its result, which is absent if this field is.'}
         result_error: {type: string, description: 'Why the worker cannot send the result, instead of `result`. A long text is truncated.'}
     QueueRelease:
       type: object
@@ -9100,7 +9100,7 @@ components:
         worker: {type: string, description: The worker that holds a locked job.}
         started_at: {type: string, format: date-time, description: When that worker received the job.}
         progress: {description: What that worker has last reported with a renewal.}
-        result: {description: "The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`."}
+        result: {description: "The result of an accepted job. Absent if the worker sent none, in lists, and with `result_error`."}
         result_error:
           type: string
           description: Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired.

@@ -46,6 +46,7 @@ func admitResults(account quota.Account, q *queue.Queue, acks []queue.ReceiptAck
 	for i := range acks {
 		switch a := &acks[i]; {
 		case a.Action != queue.Accept || a.Value == "":
+		case q.Settings.ResultTTL == 0 && a.Value == "null":
 		case q.Settings.ResultTTL == 0:
 			a.Value, a.Reason = "", "the queue keeps no results; set its result_ttl_ms"
 		default:

@@ -32,9 +32,10 @@ func TestJobResults(t *testing.T) {
 	q.ack("ok", `{"accept":[{"receipt":%q,"result":"repeated"}]}`, r[0].Receipt)
 	q.awaitCounts(queueCounts{})
 	n.Restart()
-	for offset, want := range map[int]string{0: `{"pages":3}`, 1: "null", 2: "", 3: deep} {
+	for offset, want := range map[int]string{0: `{"pages":3}`, 1: "", 2: "", 3: deep} {
 		q.job(offset, "").wantFields(`"accepted"  `+want, "state", "progress", "result")
 	}
+	q.job(1, "").wantFields("", "result_error")
 	if failure := q.job(2, "").fields("result_error"); !strings.Contains(failure, "the limit is 262144") {
 		t.Errorf("the result error is %s", failure)
 	}
@@ -45,9 +46,9 @@ func TestJobResults(t *testing.T) {
 
 	// A resent job has the result of its new run.
 	q.job(0, "resend").want(http.StatusOK).wantFields(`"waiting" `, "state", "result")
-	q.receive("", `{"accept":[{"receipt":%q,"result":4}]}`, q.receive("a#1", `{"wait_ms":20000}`).Records[0].Receipt)
+	q.receive("", `{"accept":[{"receipt":%q,"result":null}]}`, q.receive("a#1", `{"wait_ms":20000}`).Records[0].Receipt)
 	call(t, n, "DELETE /v1/topics/jobs/partitions/0/records?before=1", nil).want(http.StatusNoContent)
-	q.job(0, "").want(http.StatusOK).wantFields(`"accepted" 4`, "state", "result")
+	q.job(0, "").want(http.StatusOK).wantFields(`"accepted" null`, "state", "result")
 
 	clock.advance(time.Hour + time.Millisecond)
 	if a := q.job(1, "").wantFields(`"accepted" `, "state", "result"); !strings.Contains(a.fields("result_error"), "expired") {

@@ -136,12 +136,11 @@ func (s *Server) backlogWarnings(ctx context.Context, who *auth.Identity, c queu
 	q, before, after, name := c.before, &c.before.Settings, c.after, problem.Quote(c.name)
 	removed := addedTopics(after, before)
 	moved := len(removed) < len(before.Topics) && (c.triesToMove || after.From != before.From)
-	if after.ResultTTL < before.ResultTTL {
-		discarded := "all its results"
-		if after.ResultTTL > 0 {
-			discarded = "the results that are older than " + spanText(after.ResultTTL)
-		}
-		warnings = append(warnings, fmt.Sprintf("queue %s discards %s", name, discarded))
+	if after.ResultTTL == 0 && before.ResultTTL > 0 {
+		warnings = append(warnings, fmt.Sprintf("queue %s no longer returns results; the stored results stay in topic %s until they expire or you delete it",
+			name, problem.Quote(queue.ResultTopic(c.name))))
+	} else if after.ResultTTL < before.ResultTTL {
+		warnings = append(warnings, fmt.Sprintf("queue %s discards the results that are older than %s", name, spanText(after.ResultTTL)))
 	}
 	if before.ByPriority && !after.ByPriority && len(before.Topics) > 1 {
 		warnings = append(warnings, fmt.Sprintf("queue %s no longer delivers the jobs of topic %s first", name, listedTopics(before)[0]))

@@ -3395,7 +3395,7 @@ type Queue struct {
 type QueueAccept struct {
 	Receipt string `json:"receipt"`
 
-	// Result Any JSON value of up to 256 KiB. The first accept of a job decides its result. Defaults to null.
+	// Result Any JSON value of up to 256 KiB. The first accept of a job decides its result, which is absent if this field is.
 	Result interface{} `json:"result,omitempty"`
 
 	// ResultError Why the worker cannot send the result, instead of `result`. A long text is truncated.
@@ -3495,7 +3495,7 @@ type QueueJob struct {
 	// Redrives How often the job was redriven or resent. Absent if never.
 	Redrives *int32 `json:"redrives,omitempty"`
 
-	// Result The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`.
+	// Result The result of an accepted job. Absent if the worker sent none, in lists, and with `result_error`.
 	Result interface{} `json:"result,omitempty"`
 
 	// ResultError Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired.

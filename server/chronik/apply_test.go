@@ -448,6 +448,6 @@ func TestApplyKeepsThePriorityAndLeavesTheResults(t *testing.T) {
 	shows(t, "queue describe q", "topics urgent,bulk", "priority topics")
 
 	applies(t, file("result_ttl_ms: 1d"), exitOK, "no longer delivers the jobs of topic urgent first", "--dry-run")
-	applies(t, file("priority: topics"), exitOK, "discards all its results", "--dry-run", "--allow-data-loss")
-	applies(t, file("priority: topics"), exitFailed, "the results of its jobs are discarded")
+	applies(t, file("priority: topics"), exitOK, "no longer returns results", "--dry-run", "--allow-data-loss")
+	applies(t, file("priority: topics"), exitFailed, "its jobs no longer return their results")
 }

@@ -127,7 +127,7 @@ type QueueAlterCmd struct {
 	NoMaxAge        bool     `name:"no-max-age" xor:"max-age" help:"Deliver jobs of any age."`
 	NoPriority      bool     `name:"no-priority" xor:"priority" help:"Deliver the topics in turn."`
 	NoLatestPerKey  bool     `name:"no-latest-per-key" xor:"latest-per-key" help:"Deliver every job of a key."`
-	NoResultTTL     bool     `name:"no-result-ttl" xor:"result-ttl" help:"Keep no results, and discard the existing results."`
+	NoResultTTL     bool     `name:"no-result-ttl" xor:"result-ttl" help:"Stop keeping and returning results."`
 	NoHeaders       []string `name:"no-push-header" sep:"none" placeholder:"NAME" help:"Stop sending this header. Repeatable."`
 	NoAuthorization bool     `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
 	RotateSecret    bool     `name:"rotate-push-secret" xor:"secret" help:"Generate a new signing secret and print it."`

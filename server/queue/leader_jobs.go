@@ -193,8 +193,10 @@ type foundJob struct {
 
 func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 	if offset >= p.end {
-		if offsets, err := p.offsets(); err == nil && offset < offsets.HighWatermark {
+		if offsets, err := p.offsets(); err == nil && offsets.LastStable <= offset && offset < offsets.HighWatermark {
 			return j, errBehindTransaction(p.jobID(p.end))
+		} else if err == nil && offset < offsets.LogEnd { // A write with acks=leader has returned this offset.
+			return j, p.unavailable("read", errNotReadable)
 		}
 		return j, fmt.Errorf("%w: %s: the queue can read only the offsets below %d", ErrUnknownJob, p.jobID(offset), p.end)
 	}

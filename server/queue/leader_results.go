@@ -114,7 +114,7 @@ func (p *ledPartition) deferAccept(a *Ack) (*pendingResult, error) {
 		Error: strings.ToValidUTF8(a.Reason[:min(len(a.Reason), result.MaxErrorBytes)], ""),
 	}}
 	if pending.Error == "" {
-		pending.Value = cmp.Or(a.Value, "null")
+		pending.Value = a.Value
 	}
 	if err := p.identify(it, &pending.Result); err != nil {
 		return nil, p.unavailable("read", err)

@@ -51,7 +51,7 @@ func (p *ledPartition) addResult(ctx context.Context, lookup *resultLookup, resp
 		return p.unavailable("read a result of", err)
 	case !found && response.Job.State == delivery.Accepted:
 		response.ResultError = errNoResult
-	case found && r.Error == "" && !fitsResponse(r.Value):
+	case found && r.Value != "" && !fitsResponse(r.Value):
 		response.ResultError = "the stored result is not valid JSON, or is nested too deeply"
 	case found:
 		response.Job.State, response.Result, response.ResultError = delivery.Accepted, r.Value, r.Error

@@ -168,3 +168,16 @@ func TestJobControlsAwaitTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestJobIsKnownBeforeItIsReplicated(t *testing.T) {
+	long.Only(t)
+	parallel(t)
+	c := StartCluster(t, 3)
+	create(t, c.Nodes[0], `{"name":"jobs","partitions":1,"replication_factor":3}`)
+	call(t, c.Nodes[0], "PUT /v1/queues/work", `{"topics":["jobs"]}`, jsonType).want(t, http.StatusCreated)
+	n := c.Nodes[partitions(t, c.Nodes[0], "jobs")[0].Leader-1]
+	for offset := range 30 {
+		call(t, n, "POST /v1/topics/jobs/records?acks=leader", "job").want(t, http.StatusCreated)
+		call(t, n, fmt.Sprint("GET ", workJobs, "0/", offset), "").want(t, http.StatusOK)
+	}
+}

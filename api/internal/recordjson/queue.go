@@ -114,6 +114,7 @@ func (p *queueParser) body(body []byte, known []string, field func(name string) 
 }
 
 // fields reads an object with known fields. It skips null, which generated clients send for a field that is not set.
+// Only a result can be null.
 func (p *queueParser) fields(known []string, field func(name string) error) error {
 	seen := 0
 	return p.object(func(name []byte) error {
@@ -124,7 +125,8 @@ func (p *queueParser) fields(known []string, field func(name string) error) erro
 		case seen&(1<<i) != 0:
 			return problem.InvalidField(known[i], "duplicate field")
 		}
-		if seen |= 1 << i; p.peek() == 'n' && p.literal("null") {
+		seen |= 1 << i
+		if p.peek() == 'n' && known[i] != "result" && p.literal("null") {
 			return nil
 		}
 		return problem.InField(field(known[i]), known[i])
@@ -202,6 +204,8 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 		return problem.InvalidField("delay_ms", "is required")
 	case a.Action == queue.Renew && len(a.Value) > queue.MaxProgressBytes:
 		return problem.InvalidField("progress", "has %d bytes: expected at most %d", len(a.Value), queue.MaxProgressBytes)
+	case a.Action == queue.Accept && a.Reason != "":
+		a.Value = ""
 	case len(a.Value) > queue.MaxResultBytes: // The job is accepted anyway, or its work would be repeated.
 		a.Value, a.Reason = "", fmt.Sprintf("the result has %d bytes, and the limit is %d; store it elsewhere, and return its address",
 			len(a.Value), queue.MaxResultBytes)

@@ -55,9 +55,11 @@ func TestResults(t *testing.T) {
 	deep := strings.Repeat("[", 5000) + strings.Repeat("]", 5000)
 	for field, want := range map[string][2]string{
 		`"result": { "n" : 12345678901234567890, "s" : "a b" }`: {`{"n":12345678901234567890,"s":"a b"}`, ""},
-		`"result":false`:                  {"false", ""},
-		`"result":` + deep:                {deep, ""},
-		`"result_error":"it is not JSON"`: {"", "it is not JSON"},
+		`"result":null`:                    {"null", ""},
+		`"result":null,"result_error":"x"`: {"", "x"},
+		`"result":false`:                   {"false", ""},
+		`"result":` + deep:                 {deep, ""},
+		`"result_error":"it is not JSON"`:  {"", "it is not JSON"},
 		`"result":"` + strings.Repeat("x", queue.MaxResultBytes-1) + `"`: {
 			"", "the result has 262145 bytes, and the limit is 262144; store it elsewhere, and return its address",
 		},

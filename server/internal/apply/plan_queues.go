@@ -217,7 +217,7 @@ func jobLoss(before, after client.QueueSpec) string {
 		reasons = append(reasons, "jobs whose key has a later job are skipped permanently, including those that wait now")
 	}
 	if after.ResultTTLMs == 0 && before.ResultTTLMs != 0 {
-		reasons = append(reasons, "the results of its jobs are discarded")
+		reasons = append(reasons, "its jobs no longer return their results")
 	} else if after.ResultTTLMs < before.ResultTTLMs {
 		reasons = append(reasons, "results older than "+manifest.DurationText(after.ResultTTLMs)+" are discarded")
 	}

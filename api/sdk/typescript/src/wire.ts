@@ -740,7 +740,7 @@ export interface components {
             started_at?: string;
             /** @description What that worker has last reported with a renewal. */
             progress?: unknown;
-            /** @description The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`. */
+            /** @description The result of an accepted job. Absent if the worker sent none, in lists, and with `result_error`. */
             result?: unknown;
             /** @description Why an accepted job has no result although the queue keeps results, for example because it was too large or has expired. */
             result_error?: string;

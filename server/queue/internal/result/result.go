@@ -33,7 +33,7 @@ type Result struct {
 	// HasKey means that the job has a key. Key is zero if its record was no longer readable.
 	HasKey bool
 	Key    record.KeyDigest
-	Value  string // JSON; empty with an Error
+	Value  string // JSON; empty with an Error, or if the worker sent no result
 	Error  string // why the worker's result was not stored
 }
 
@@ -82,12 +82,15 @@ func (e *Encoder) Append(b *record.Builder, now, offset int64, r *Result) {
 	}
 	e.text = base64.RawURLEncoding.AppendEncode(e.text[:0], e.raw)
 	e.key = strconv.AppendInt(append(e.key[:0], e.Prefix...), offset, 10)
-	if r.Error != "" {
+	switch {
+	case r.Error != "":
 		b.Append(now, e.key, nil, []record.HeaderKV{{Key: header, Value: e.text}, {Key: errorHeader, Value: []byte(r.Error)}})
-		return
+	case r.Value == "":
+		b.Append(now, e.key, nil, []record.HeaderKV{{Key: header, Value: e.text}})
+	default:
+		e.value = append(e.value[:0], r.Value...)
+		b.Append(now, e.key, e.value, []record.HeaderKV{{Key: header, Value: e.text}})
 	}
-	e.value = append(e.value[:0], r.Value...)
-	b.Append(now, e.key, e.value, []record.HeaderKV{{Key: header, Value: e.text}})
 }
 
 // Decode returns false for a record that is not a result.

@@ -1056,7 +1056,7 @@ class QueueJob(TypedDict):
     """
     result: NotRequired[Any]
     """
-    The result of an accepted job, which is null if the worker sent none. Absent in lists, and with `result_error`.
+    The result of an accepted job. Absent if the worker sent none, in lists, and with `result_error`.
     """
     result_error: NotRequired[str]
     """
