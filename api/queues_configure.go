@@ -231,7 +231,7 @@ func (s *Server) authorizeSettings(who *auth.Identity, name string, current, nex
 			return err
 		}
 	}
-	if redirectsResults(&before, next) {
+	if redirectsResults(&before, next) || next.ResultTTL != before.ResultTTL {
 		if err := s.authz.Require(who, auth.Write, authz.Topic(queue.ResultTopic(name))); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ type queueJobs interface {
 // jobControls are further optional methods of Queues. They require queueJobs.
 type jobControls interface {
 	AwaitJob(ctx context.Context, q *queue.Queue, id queue.JobID, wait time.Duration) (queue.Job, error)
-	Jobs(ctx context.Context, q *queue.Queue, state string, after *queue.DeadPosition, expected int) iter.Seq2[queue.DeadJob, error]
+	Jobs(ctx context.Context, q *queue.Queue, state string, after *queue.DeadPosition, expected int, whole bool) iter.Seq2[queue.DeadJob, error]
 	ChangeJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, change queue.JobChange, state *string) (int64, error)
 	Activity(ctx context.Context, q *queue.Queue) (queue.Activity, error)
 }

@@ -134,3 +134,21 @@ func TestLatestPerKey(t *testing.T) {
 	q.job(0, "resend").want(http.StatusOK)
 	q.receive("a1#1", `{"wait_ms":20000}`)
 }
+
+func TestLatestJobDoesNotWaitForAnObsoleteRetry(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, servertest.Start(t), 1, `,"latest_per_key":true,"ordering":"key","backoff_ms":[3600000]`)
+	call(t, q.n, "POST /v1/topics/jobs/records?key=a", []byte("a1")).want(http.StatusCreated)
+	receipt := q.receive("a1#1", `{"wait_ms":20000}`).Records[0].Receipt
+	call(t, q.n, "POST /v1/topics/jobs/records?key=a", []byte("a2")).want(http.StatusCreated)
+	q.awaitCounts(queueCounts{Locked: 1, Waiting: 1})
+	q.receive("a2#1", `{"wait_ms":20000,"release":[{"receipt":%q}]}`, receipt)
+}
+
+func TestSearchForALaterJobIsLimited(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, servertest.Start(t), 1, `,"latest_per_key":true,"where":"value != 'other'"`)
+	others := strings.Repeat(`{"key":"a","value":"other"},`, 1000)
+	call(t, q.n, "POST /v1/topics/jobs/batches", []byte(`{"records":[{"key":"a","value":"a1"},`+others+`{"key":"a","value":"a2"}]}`), asJSON).want(http.StatusOK)
+	q.receive("a1#1", `{"wait_ms":20000}`)
+}

@@ -79,6 +79,18 @@ func TestResultsBelongToOneQueueAndTopic(t *testing.T) {
 	q.job(0, "").wantFields("", "result")
 }
 
+func TestResultOfAnEarlierRunIsNotReturned(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, servertest.Start(t), 1, keepsResults)
+	produce(t, q.n, "jobs", "a")
+	q.ack("ok", `{"accept":[{"receipt":%q,"result":"old"}]}`, q.receive("a#1", `{"wait_ms":20000}`).Records[0].Receipt)
+	q.send("PATCH", `{"result_ttl_ms":null}`).want(http.StatusOK)
+	q.job(0, "resend").want(http.StatusOK)
+	q.ack("ok", `{"accept":[%q]}`, q.receive("a#1", `{"wait_ms":20000}`).Records[0].Receipt)
+	q.send("PATCH", `{"result_ttl_ms":60000}`).want(http.StatusOK)
+	q.job(0, "").wantFields(`"accepted" `, "state", "result")
+}
+
 func TestQueueIsBlockedUntilItCanStoreResults(t *testing.T) {
 	t.Parallel()
 	q := newJobQueue(t, servertest.Start(t), 1, keepsResults)
@@ -134,6 +146,8 @@ func TestPermissionsForResults(t *testing.T) {
 	grantACL(t, n, "alice", auth.Read, auth.Group, "workers")
 	alice.send("PUT", settings).wantProblem(http.StatusForbidden, "forbidden", `topic "workers.results"`)
 	admin.send("PUT", settings).want(http.StatusCreated)
+
+	alice.send("PATCH", `{"result_ttl_ms":null}`).wantProblem(http.StatusForbidden, "forbidden", `topic "workers.results"`)
 
 	path := signURL(t, n, signJob, alice.headers...)
 	receipt := alice.receive(`{"n":0}#1`, `{"wait_ms":20000}`).Records[0].Receipt

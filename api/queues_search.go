@@ -52,6 +52,7 @@ type jobSearch struct {
 	text  string // of where
 	where *search.Expression
 	token *jobToken // nil on the first page
+	whole bool      // jobs that cannot be read yet are an error
 	brief bool      // the page ends after maxListSteps
 
 	stats read.SearchStats
@@ -121,7 +122,7 @@ func (s *Server) searchJobs(ctx context.Context, who *auth.Identity, d *jobSearc
 	if d.state == stateDead {
 		jobs = s.ext.jobs.DeadJobs(ctx, d.queue, after, expected)
 	} else {
-		jobs = s.ext.controls.Jobs(ctx, d.queue, d.state, after, expected)
+		jobs = s.ext.controls.Jobs(ctx, d.queue, d.state, after, expected, d.whole)
 	}
 	progressed, over, full, size, steps := false, false, false, 0, 0
 	for job, err := range jobs {

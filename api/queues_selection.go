@@ -224,6 +224,7 @@ func (s *Server) changeJobs(w http.ResponseWriter, r *http.Request, name string,
 
 // selectMatches adds the jobs of one page of the search. It omits those that have died again since the first page.
 func (s *Server) selectMatches(r *http.Request, who *auth.Identity, sel *jobSelection) error {
+	sel.whole = true
 	if err := sel.setToken(sel.pageToken, problem.InvalidField); err != nil {
 		return err
 	}

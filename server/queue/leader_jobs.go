@@ -91,6 +91,9 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 		o = p.applyToJob(r.One, waits)
 	case r.List != nil:
 		response.Listed, response.Count, o.err = p.listJobs(r.List)
+		if o.err == nil && response.Count < 0 && p.end < written {
+			response.BlockedAt = new(p.jobID(p.end))
+		}
 	case r.Change != nil:
 		response.Count, o.err = p.changeJobs(r.Change)
 		o.changes = response.Count > 0
@@ -128,7 +131,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
-// For a purge, written is the end of the log when the request arrived, including open transactions.
+// For a purge or a whole list, written is the end of the log when the request arrived, including open transactions.
 func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartition, written int64, err error) {
 	if err := l.catalog.checkJobsAllowed(ctx); err != nil {
 		return nil, 0, err
@@ -140,7 +143,7 @@ func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartiti
 	if err = p.refresh(); err == nil && p.queueID != r.Queue.ID {
 		err = fmt.Errorf("%w: %q was deleted", ErrUnknownQueue, r.Queue.Name)
 	}
-	waits := r.Purge != nil && !p.queue.Settings.ReadUncommitted
+	waits := (r.Purge != nil || r.List != nil && r.List.Whole) && !p.queue.Settings.ReadUncommitted
 	if p.leave(); err == nil && waits {
 		written, err = p.awaitTransactions(ctx)
 	}
@@ -292,7 +295,7 @@ func (p *ledPartition) changeJob(j *foundJob, change JobChange) (job delivery.Jo
 	}
 	if !fits {
 		err = reject("the partition has reached its limit of changed jobs that the queue has not reached; " +
-			"retry when its workers have caught up, or purge the queue")
+			"retry when its workers have caught up, skip the jobs with the queue's where, or purge the queue")
 	}
 	if err != nil {
 		return job, false, err

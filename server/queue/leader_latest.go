@@ -17,6 +17,8 @@ import (
 const (
 	// latestTimeout limits the search for a successor, which holds the partition. It is slow only while the index is being built.
 	latestTimeout = 500 * time.Millisecond
+	// maxUnmatched limits the later records of a key that are searched for one that passes the filter.
+	maxUnmatched = 1000
 	// The scans of a node take 1/latestShare of a processor, after a burst of latestBurst/latestShare.
 	latestShare = 10
 	latestBurst = time.Second
@@ -28,6 +30,9 @@ type latestScan struct {
 	end     int64 // of the log when the pass began
 	running bool
 }
+
+// repeat makes another pass follow, because a job that the last pass had to leave may be available now.
+func (s *latestScan) repeat() { s.end = -1 }
 
 // superseded reports whether a record that waits for a delivery is to be skipped. An operator has asked for a redriven one.
 func (p *ledPartition) superseded(offset int64, redrives int, r located) (later bool, _ error) {
@@ -44,15 +49,17 @@ func (p *ledPartition) superseded(offset int64, redrives int, r located) (later 
 	req := server.ReadRequest{
 		Topic: p.topic, Partition: p.id.Index, Offset: offset + 1, MaxBytes: 1, Isolation: p.isolation(), ByKey: true, Key: string(own.Key),
 	}
+	unmatched := 0
 	err = scanLog(ctx, p.l.o.Cluster, req, p.end, func(rec *record.Record) bool {
 		later = rec.Key != nil && bytes.Equal(rec.Key, own.Key)
 		if later && p.filter != nil {
 			p.filter.prepare(rec.Offset + 1)
 			later = p.filter.evaluate(rec).result == deliverRecord
+			unmatched++
 		}
-		return !later
+		return !later && unmatched < maxUnmatched
 	}, nil)
-	if err != nil {
+	if err != nil && unmatched == 0 { // Otherwise a retry would be as slow, and delivering the job loses nothing.
 		return false, fmt.Errorf("latest_per_key cannot search the topic's key index yet: %w", err)
 	}
 	return later, nil
@@ -70,7 +77,11 @@ func (p *ledPartition) supersede(it delivery.Item, r located) (bool, error) {
 // skipSuperseded continues the pass, or starts one if the log has grown.
 func (p *ledPartition) skipSuperseded(x *examination) {
 	scan, began := &p.latest, time.Now()
-	if !p.queue.Settings.LatestPerKey || p.l.latestDebt.Load() > began.Add(latestBurst).UnixNano() {
+	if p.queue.Settings.Paused || !p.queue.Settings.LatestPerKey {
+		*scan = latestScan{}
+		return
+	}
+	if p.l.latestDebt.Load() > began.Add(latestBurst).UnixNano() {
 		return
 	}
 	if !scan.running && scan.end != p.end {

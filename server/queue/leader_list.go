@@ -10,7 +10,7 @@ import (
 
 // bulkLookahead limits the ready records that a change of many jobs examines. Beyond it, each change needs one of a
 // partition's limited marks.
-const bulkLookahead = 25_000
+const bulkLookahead = 100_000
 
 // isNoJob reports whether findJob has failed because an offset has no readable record.
 func isNoJob(err error) bool {

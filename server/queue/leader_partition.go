@@ -289,7 +289,11 @@ func (p *ledPartition) leave() {
 	wakeAt := p.state.WakeAt()
 	p.wakeAt.Store(wakeAt)
 	p.l.wakeBy(wakeAt)
-	p.shared.totals.add(p.state.TakeEvents(), p.now)
+	events := p.state.TakeEvents()
+	if events.Released+events.LocksExpired > 0 {
+		p.latest.repeat()
+	}
+	p.shared.totals.add(events, p.now)
 	p.cache.limit()
 	wasOpen := p.open
 	mayFindMore := p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil && !p.scanning

@@ -26,6 +26,7 @@ const errNoResult = "the job has no stored result: it has expired or was deleted
 type resultLookup struct {
 	queue     *Queue
 	offset    int64
+	redrives  int    // a result of an earlier run does not apply
 	timestamp *int64 // of the job's record; nil if that is gone
 	markers   markerSets
 }
@@ -36,7 +37,7 @@ func (p *ledPartition) lookupFor(j *foundJob, failure error) *resultLookup {
 	if p.queue.Settings.ResultTTL == 0 || failure != nil && !gone || j.State != delivery.Accepted && j.State != delivery.Done {
 		return nil
 	}
-	lookup := &resultLookup{queue: p.queue, offset: j.Offset, markers: p.erasure.markers}
+	lookup := &resultLookup{queue: p.queue, offset: j.Offset, redrives: j.Redrives, markers: p.erasure.markers}
 	if j.record.batch != nil {
 		lookup.timestamp = new(millis(j.summary.Timestamp))
 	}
@@ -94,7 +95,7 @@ func (p *ledPartition) findResult(ctx context.Context, lookup *resultLookup) (be
 			return true
 		}
 		r, ok := result.Decode(rec)
-		if ok && r.Source == p.results.source && (lookup.timestamp == nil || r.Timestamp == *lookup.timestamp) {
+		if ok && r.Source == p.results.source && int(r.Order.Redrives) >= lookup.redrives && (lookup.timestamp == nil || r.Timestamp == *lookup.timestamp) {
 			written = max(written, rec.Timestamp)
 			if !found || r.Order.Compare(best.Order) > 0 {
 				best, found = r, true

@@ -27,6 +27,7 @@ type controlRequest struct {
 	AwaitRecords *queueRef       `json:",omitempty"`
 	Lane         string          `json:",omitempty"` // of AwaitRecords
 	Activity     *queueRef       `json:",omitempty"`
+	Urgency      *urgencyRequest `json:",omitempty"`
 	Status       []queueRef      `json:",omitempty"`
 	Redrive      *redriveRequest `json:",omitempty"`
 	Jobs         *jobRequest     `json:",omitempty"`
@@ -80,6 +81,8 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 		if _, err = s.resolve(ctx, *r.Activity); err == nil {
 			response.Activity = s.leader.activity(r.Activity.Name)
 		}
+	case r.Urgency != nil:
+		response.Ready = s.serveUrgency(r.Urgency)
 	case r.Marker != nil:
 		response.Marker, err = s.leader.findPurges(ctx, r.Marker)
 	case r.Permits != nil:

@@ -19,6 +19,7 @@ type listRequest struct {
 	Selection delivery.Selection
 	From      int64
 	Limit     int
+	Whole     bool `json:",omitempty"` // jobs behind an open transaction must not be omitted
 }
 
 type changeRequest struct {
@@ -31,7 +32,8 @@ type changeRequest struct {
 // Jobs is DeadJobs for a state, which is waiting, delayed, locked, retrying, or empty for all unfinished jobs. It yields
 // them by topic, partition and offset. After each part of its search, it also yields an element that has only a Position, so
 // that the caller can stop there. At the end of a partition, its offset is server.MaxOffset.
-func (s *Service) Jobs(ctx context.Context, q *Queue, state string, after *DeadPosition, expected int) iter.Seq2[DeadJob, error] {
+// If whole is set, it fails at an open transaction instead of omitting the jobs behind it.
+func (s *Service) Jobs(ctx context.Context, q *Queue, state string, after *DeadPosition, expected int, whole bool) iter.Seq2[DeadJob, error] {
 	return func(yield func(DeadJob, error) bool) {
 		if err := s.checkControlsAllowed(ctx, "the list of jobs"); err != nil {
 			yield(DeadJob{}, err)
@@ -39,7 +41,7 @@ func (s *Service) Jobs(ctx context.Context, q *Queue, state string, after *DeadP
 		}
 		reader := newDeadReader(s.o.Cluster, q)
 		for p := range s.partitionsOf(q) {
-			request := listRequest{Selection: delivery.Selection(state), Limit: expected + 1}
+			request := listRequest{Selection: delivery.Selection(state), Limit: expected + 1, Whole: whole && (state == "" || state == "waiting" || state == "delayed")}
 			if after != nil {
 				order := cmp.Or(cmp.Compare(p.topic.Name, after.Topic), cmp.Compare(p.Index, after.Partition))
 				if order < 0 || order == 0 && after.Offset == server.MaxOffset {
@@ -68,6 +70,9 @@ func (s *Service) yieldJobs(ctx context.Context, reader *deadReader, p *placedPa
 			if err == nil && !yield(job, nil) {
 				return false
 			}
+		}
+		if err == nil && response.BlockedAt != nil {
+			err = errBehindTransaction(*response.BlockedAt)
 		}
 		if err != nil {
 			yield(DeadJob{}, err)
@@ -121,7 +126,7 @@ func (s *Service) ChangeJobs(ctx context.Context, q *Queue, jobs []JobID, change
 	}
 	total, err := send(false)
 	if err != nil && total > 0 {
-		err = fmt.Errorf("%w: %d jobs were changed; repeat the request for the others: %v", server.ErrOutcomeUnknown, total, err)
+		err = fmt.Errorf("%w: %d jobs were changed, but not the others: %v", server.ErrOutcomeUnknown, total, err)
 	}
 	return total, err
 }

@@ -133,8 +133,8 @@ func (j *httpQueues) AwaitJob(ctx context.Context, q *queue.Queue, id queue.JobI
 	return j.controls(ctx, q).AwaitJob(ctx, q, id, wait)
 }
 
-func (j *httpQueues) Jobs(ctx context.Context, q *queue.Queue, state string, after *queue.DeadPosition, expected int) iter.Seq2[queue.DeadJob, error] {
-	return j.controls(ctx, q).Jobs(ctx, q, state, after, expected)
+func (j *httpQueues) Jobs(ctx context.Context, q *queue.Queue, state string, after *queue.DeadPosition, expected int, whole bool) iter.Seq2[queue.DeadJob, error] {
+	return j.controls(ctx, q).Jobs(ctx, q, state, after, expected, whole)
 }
 
 func (j *httpQueues) ChangeJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, change queue.JobChange, state *string) (int64, error) {

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -51,6 +52,11 @@ func TestJobsBehindAnOpenTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	produce(t, n, "jobs", "behind")
+	var page struct {
+		Next string `json:"next_page_token"`
+	}
+	call(t, n, "POST /v1/queues/work/cancel", `{"where":"value == 'behind'"}`, jsonType).want(t, http.StatusOK).decode(t, &page)
+	call(t, n, "POST /v1/queues/work/cancel", fmt.Sprintf(`{"where":"value == 'behind'","page_token":%q}`, page.Next), jsonType).want(t, http.StatusConflict)
 	for request, outcome := range map[string]string{"POST " + workJobs + "0/2/cancel": "not_applied", "POST /v1/queues/work/purge": "unknown"} {
 		a := call(t, n, request, "")
 		if body := string(a.body); !strings.Contains(body, "jobs/0/1 and later") || !strings.Contains(body, `"retryable":true`) ||

@@ -147,6 +147,33 @@ func TestPriorityInACluster(t *testing.T) {
 	}
 }
 
+func TestPushPriorityInACluster(t *testing.T) {
+	long.Only(t)
+	parallel(t)
+	e, proceed := newPushEndpoint(t).listen(), make(chan struct{})
+	e.handle(func(_ http.ResponseWriter, _ *http.Request, body string) {
+		if body == "urgent" {
+			<-proceed
+		}
+	})
+	c := StartCluster(t, 3, pushAllow(e.addr))
+	n := c.Nodes[0]
+	create(t, n, `{"name":"t","partitions":3,"replication_factor":3}`)
+	call(t, n, "PUT /v1/queues/q", fmt.Sprintf(`{"topics":["urgent","t"],"priority":"topics","push":{"url":"http://%s/","concurrency":1}}`, e.addr),
+		jsonType).want(t, http.StatusCreated)
+	for range 10 {
+		produce(t, n, "urgent?partition=0", "urgent")
+	}
+	e.await(1)
+	pushBacklog(t, n, 30)
+	pushAwait(t, n, "the backlog", func(q pushQueue) bool { return q.Waiting+q.Locked == 40 })
+	close(proceed)
+	// The last urgent request can be overtaken once it has started.
+	if first := slices.IndexFunc(e.await(40), func(r pushed) bool { return r.body != "urgent" }); first < 9 {
+		t.Errorf("request %d is not urgent", first)
+	}
+}
+
 func TestJobControlsAwaitTheUpgrade(t *testing.T) {
 	long.Only(t)
 	parallel(t)

@@ -26,6 +26,8 @@ const (
 	warnInterval = time.Minute
 	// acceptDelay is how long a busy dispatcher collects accepts, so that they share a sync.
 	acceptDelay = 5 * time.Millisecond
+	// outrankedPoll is how often a dispatcher asks whether other nodes have sent their more urgent records.
+	outrankedPoll = 10 * time.Millisecond
 	// lockMargin is how much longer than the timeout of its request a record is locked.
 	lockMargin = 30 * time.Second
 )
@@ -75,6 +77,7 @@ type dispatcher struct {
 	partitions      partitions
 	warned          time.Time // real time
 	load            load
+	outranked       bool // another node has more urgent records
 	expands         bool // the last record was large once decoded
 	senders         int
 	acks            map[*partition][]queue.Ack
@@ -110,6 +113,7 @@ func (d *dispatcher) run(running, requests context.Context) {
 	requests, cancel := context.WithCancel(requests)
 	defer cancel()
 	defer d.drain(requests)
+	defer d.s.o.Queues.ReportUrgency(d.queue.ID, func(rank int) bool { return !d.status.Load().Probing && d.partitions.hasEarlier(rank) })()
 	timer := time.NewTimer(pollInterval)
 	defer timer.Stop()
 	for running.Err() == nil {
@@ -132,6 +136,9 @@ func (d *dispatcher) run(running, requests context.Context) {
 		var poll <-chan time.Time
 		if len(d.acks) > 0 {
 			timer.Reset(time.Until(d.acksDue))
+			poll = timer.C
+		} else if d.outranked {
+			timer.Reset(outrankedPoll)
 			poll = timer.C
 		} else if len(d.partitions.failed) > 0 || d.partitions.anyReady() && !d.saturated() {
 			timer.Reset(pollInterval)
@@ -244,6 +251,10 @@ func (d *dispatcher) room() load {
 
 // dispatch starts requests until it has no room or no partition has records.
 func (d *dispatcher) dispatch(running, requests context.Context) {
+	d.outranked = false
+	if d.partitions.ranked {
+		defer d.partitions.endTurn()
+	}
 	for room := d.room(); room.requests > 0 && room.bytes > 0 && running.Err() == nil; room = d.room() {
 		if d.breaker.Open() {
 			room.requests = 1
@@ -254,6 +265,11 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 		}
 		p, waiting := d.partitions.next()
 		if p == nil {
+			return
+		}
+		d.outranked = p.rank > 0 && d.s.o.Queues.OutrankedElsewhere(running, d.queue, p.rank)
+		if d.outranked {
+			d.partitions.markReady(p)
 			return
 		}
 		r := queue.AcquireRequest{MaxRecords: max(room.requests/waiting, 1), MaxBytes: room.bytes, Probe: d.breaker.Searching()}

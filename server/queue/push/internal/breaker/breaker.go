@@ -9,7 +9,7 @@
 // one succeeds. If the failures may be those of bad records, a new record does not wait for that probe.
 //
 // A status that calls a record invalid needs less evidence: once the endpoint has accepted a new record in between, all
-// further failures of the bad record count, as long as no new record has failed since the last success.
+// further failures of the bad record count, as long as only a few known records have failed since the last success.
 //
 // The package is pure.
 package breaker
@@ -25,6 +25,8 @@ const MaxWait = 24 * time.Hour
 const (
 	// threshold is how many different records must fail in a row.
 	threshold = 3
+	// maxInvalid is how many records one success can show to be Invalid. More of them are taken for a bad deployment.
+	maxInvalid = 10
 	// overloadSuccesses is for how many successes the endpoint counts as overloaded, once it has accepted
 	// a record that was Unavailable.
 	overloadSuccesses = 20
@@ -126,10 +128,14 @@ type Breaker struct {
 	nextSearch time.Time
 	// consistent means that the last accepted record had not failed before. Otherwise the endpoint has rejected a good record.
 	consistent bool
+	// failing has the records that have failed since the last success, up to one more than maxInvalid.
+	failing map[string]bool
 }
 
 // New returns a closed breaker.
-func New() *Breaker { return &Breaker{run: map[string]uint64{}, recent: map[string]history{}} }
+func New() *Breaker {
+	return &Breaker{run: map[string]uint64{}, recent: map[string]history{}, failing: map[string]bool{}}
+}
 
 // Open reports whether only probes may be sent.
 func (b *Breaker) Open() bool { return len(b.run) >= threshold }
@@ -177,6 +183,7 @@ func (b *Breaker) Succeeded(a *Attempt) {
 	b.overload = max(b.overload-1, 0)
 	kind := b.history(a.Record).kind
 	b.consistent = kind == 0
+	clear(b.failing)
 	if kind == Unavailable {
 		b.overload = overloadSuccesses
 	}
@@ -205,7 +212,11 @@ func (b *Breaker) Failed(now time.Time, a *Attempt, f Failure) Verdict {
 	h.inOutage = b.Open()
 
 	overloaded := f.Kind == Unavailable && b.overload > 0
-	invalid := f.Invalid && h.suspect && b.consistent && len(b.run) == 0
+	// A record's first failure after the success does not count, so that the other records can fail first.
+	invalid := f.Invalid && h.suspect && b.consistent && len(b.run) == 0 && b.failing[a.Record] && len(b.failing) <= maxInvalid
+	if len(b.failing) <= maxInvalid {
+		b.failing[a.Record] = true
+	}
 	atFault := (singledOut && !overloaded && !past.inOutage || invalid) && !h.inOutage
 	overdue := f.Kind == Rejected && now.Sub(h.since) >= MaxWait
 	b.overdue = overdue && a.Uncountable
@@ -273,7 +284,9 @@ func (b *Breaker) scheduleProbe(now time.Time, a *Attempt, f Failure, firstFailu
 	}
 	b.nextProbe = later(b.nextProbe, now.Add(max(delay, f.RetryAfter)))
 	b.nextSearch = time.Time{}
-	if f.Search > 0 {
+	if f.Invalid { // The endpoint is up, and each record gets only one such request.
+		b.nextSearch = now.Add(f.RetryAfter)
+	} else if f.Search > 0 {
 		b.nextSearch = now.Add(max(f.Search, f.RetryAfter))
 	}
 }

@@ -347,6 +347,18 @@ func TestBadDeploymentCountsNothing(t *testing.T) {
 	w.expect(t, 105, 0)
 }
 
+func TestOneSuccessDoesNotEndABadDeployment(t *testing.T) {
+	for _, records := range []int{maxInvalid + 1, 100} {
+		w := newWorld(records, 16, 1, failing(invalid(), func(id int) bool { return id < records }))
+		w.run(time.Minute)
+		w.trickle(1, time.Minute)
+		w.run(time.Hour)
+		if w.expect(t, 1, 0); w.State(w.now).Reason == "" {
+			t.Error("the outage is not shown")
+		}
+	}
+}
+
 func TestNewRejectionProtectsEarlierRecords(t *testing.T) {
 	w := newWorld(1, 16, 2, failing(invalid(), func(id int) bool { return id != 1 }))
 	w.run(time.Minute)
