@@ -12,7 +12,7 @@ SHORT_LIMITS = {
     "producer": ("_LIMIT_TIMEOUT", "_INTERRUPT_PATIENCE"),
     "transport": ("_CONNECT_TIMEOUT", "_STOP_GRACE"),
     "watch": ("SLOW_AFTER",),
-    "worker": ("_ABORT_TIME", "_MIN_ACK_TIMEOUT", "_MIN_RENEW_TIMEOUT"),
+    "worker": ("_ABORT_TIME", "_LAST_ACK_TIME", "_MIN_ACK_TIMEOUT", "_MIN_RENEW_TIMEOUT"),
 }
 
 

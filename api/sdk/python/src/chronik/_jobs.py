@@ -32,6 +32,10 @@ JobState: TypeAlias = Literal["waiting", "delayed", "locked", "retrying", "dead"
 """Selects jobs. "retrying" means the waiting and delayed jobs whose last delivery has failed."""
 
 NO_RESULTS = "the queue keeps no results: set its result_ttl_ms"
+_NONE_STORED = (
+    "either the queue keeps no results (set its result_ttl_ms), "
+    "or the worker sent none, for example because it received the job before results were turned on"
+)
 UNFINISHED = ("waiting", "delayed", "locked")
 _POSITION = ("topic", "partition", "offset")
 
@@ -115,7 +119,7 @@ def result_of(name: str, job: types.QueueJob) -> Any:
         case "skipped":
             raise JobSkippedError(f"job {name} was skipped: {job.get('detail', 'the reason is unknown')}", code="job_skipped", job=job)
         case "accepted":
-            reason = job.get("result_error", NO_RESULTS)
+            reason = job.get("result_error", _NONE_STORED)
         case _:
             reason = "the queue no longer knows how it ended"
     raise ResultUnavailableError(f"job {name} has ended, but has no result: {reason}", code="result_unavailable", job=job)

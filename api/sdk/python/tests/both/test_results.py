@@ -70,8 +70,13 @@ async def test_queue_without_results_never_encodes_one(connect, proxy, topic):
     encoded = []
     (job,), errors = await run_jobs(connect(proxy.url, encoder=encoded.append), topic, [object()], result_ttl_ms=None)
     assert (encoded, errors, [type(item) for item in json.loads(proxy.requests("/ack")[0].body)["accept"]]) == ([], [], [str])
-    with pytest.raises(chronik.ResultUnavailableError, match="set its result_ttl_ms"):
+    with pytest.raises(chronik.ResultUnavailableError, match=r"set its result_ttl_ms.*the worker sent none"):
         await job.result(60)
+
+
+async def test_handler_that_returns_nothing_sends_null(connect, proxy, topic):
+    await run_jobs(connect(proxy.url), topic, [None])
+    assert json.loads(proxy.requests("/ack")[0].body)["accept"][0]["result"] is None
 
 
 async def test_proxy_with_a_small_limit_loses_only_the_results_beyond_it(connect, proxy, topic):
@@ -137,6 +142,31 @@ async def test_wait_takes_any_number_of_polls_and_survives_errors(connect, proxy
         await job.result()
     with pytest.raises(chronik.ResultTimeoutError, match="unknown after http_503"):
         await job.result(0)
+
+
+async def test_waits_beyond_the_long_polls_take_turns(connect, proxy, topic, patch):
+    patch("connections", "_RESULT_LANES", (1, 1, 1))
+    patch("jobs", "_TURN_WAIT", 0.3)
+    queue = connect(proxy.url).queue(topic.name)
+    await queue.ensure(topic.name, **SETTINGS)
+    finished, *slow = [queue.job(written) for written in await topic.write_batch([Message("x")] * 5)]
+    await (await queue.receive(limit=1, wait=60))[0].accept("done")
+    waits = [runtime.Task("test", job.result) for job in slow]
+    await AsyncWait.until(lambda: len({request.path for request in proxy.requests("/jobs/")}) >= len(slow))
+    assert (await finished.result(), await finished.result(0)) == ("done", "done")
+    assert len(proxy.requests("wait=20.000")) == 1
+    for job in await queue.receive(limit=4, wait=60):
+        await job.accept(job.offset)
+    for wait in waits:
+        await wait.join()
+    assert [wait.result() for wait in waits] == [1, 2, 3, 4]
+
+
+async def test_wait_without_a_free_connection_keeps_its_timeout(connect, node, patch):
+    patch("connections", "_RESULT_LANES", (0, 0, 0))
+    patch("jobs", "_RESULT_GRACE", 0.1)
+    with pytest.raises(chronik.ResultTimeoutError, match="behind the client's other calls"):
+        await connect(node.url).queue("q").job("t/0/0").result(0.1)
 
 
 async def test_hung_node_does_not_extend_the_timeout(connect, proxy, patch):

@@ -317,6 +317,23 @@ async def test_shutdown_repeats_the_accept_that_a_handler_is_sending(proxy, work
     assert (script.events, errors) == (["accept a"], [])
 
 
+@pytest.mark.parametrize("finishes", [False, True])
+async def test_shutdown_reports_the_outcomes_that_it_cannot_send(proxy, work, errors, patch, finishes):
+    patch("worker", "_LAST_ACK_TIME", 0.1)
+    proxy.on("/ack", *[proxy.hang] * 100)
+    _, stop, wake = Script(proxy, ["a"]), runtime.Event(), runtime.Event()
+
+    async def handle(_):
+        stop.set()
+        if not finishes:
+            await wake.wait()
+
+    await work(handle, stop=stop, shutdown_timeout=0.2)
+    wake.set()
+    assert (errors[-1].code, errors[-1].outcome) == ("shutdown_timeout", "unknown")
+    assert "the outcomes of 1 of the jobs were not confirmed" in errors[-1].detail
+
+
 async def test_progress_is_coalesced_and_repeated_with_each_renewal(proxy, work, clock):
     script, stop = Script(proxy, ["a"]), runtime.Event()
 

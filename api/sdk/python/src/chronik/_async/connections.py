@@ -21,22 +21,32 @@ if TYPE_CHECKING:
 
 _LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=100)
 MAX_SHORT_REQUESTS = 64
+_RESULT_LANES = (256, 64, 8)
+"""How many waits for results can have a long poll, a short turn and a last check at the same time."""
+
+
+class AsyncLanes:
+    """Connections that each have one request at a time. Whoever has passed the gate takes a free lane."""
+
+    def __init__(self, count: int) -> None:
+        self.gate = runtime.Gate(count)
+        self.free = [object() for _ in range(count)]  # a stack, so that few connections are in use
 
 
 class AsyncPool:
     """The connections of one event loop, or of all threads.
 
     A pool of httpx scans all its connections for each request, and concurrent requests compete for the same idle one. So a
-    short request passes the gate and takes a lane, which is an httpx pool of its own. The other requests share the lane None.
+    short request or a wait for a result takes a lane, which is an httpx pool of its own. The other requests share the lane None.
     """
 
     def __init__(self, settings: Connection, custom: httpx.AsyncBaseTransport | None, routes: Routes) -> None:
-        self.gate = runtime.Gate(MAX_SHORT_REQUESTS)
-        self.free_lanes = list(range(MAX_SHORT_REQUESTS))  # a stack, so that few connections are in use
+        self.short_lanes = AsyncLanes(MAX_SHORT_REQUESTS)
+        self.result_lanes = [AsyncLanes(count) for count in _RESULT_LANES]
         self.exchanges: set[AsyncWatched] = set()
         self._settings = settings
         self._custom = custom
-        self._http: dict[tuple[str, int | None], httpx.AsyncClient] = {}
+        self._http: dict[tuple[str, object], httpx.AsyncClient] = {}
         self._sockets: dict[str, weakref.WeakSet[Any]] = {server: weakref.WeakSet() for server in routes.servers}
         self._sockets_lock = threading.RLock()  # a signal handler may close the client
         watched = routes.servers if len(routes.servers) > 1 else ()
@@ -44,7 +54,7 @@ class AsyncPool:
         self._retired = False
         self._interrupted = False
 
-    def http(self, server: str, lane: int | None) -> httpx.AsyncClient:
+    def http(self, server: str, lane: object) -> httpx.AsyncClient:
         key = server, None if self._custom else lane
         return self._http.get(key) or self._http.setdefault(
             key, httpx.AsyncClient(transport=self._custom or _transport(self._settings, server), trust_env=False)

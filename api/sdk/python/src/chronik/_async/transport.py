@@ -26,7 +26,7 @@ from .watch import CHECK_TIME
 if TYPE_CHECKING:
     from .._encoding import TextEncoder
     from .._tracing import Tracing
-    from .connections import AsyncConnections, AsyncPool
+    from .connections import AsyncConnections, AsyncLanes, AsyncPool
 
 OnError: TypeAlias = Callable[[Exception], object]
 Token: TypeAlias = str | Callable[[], runtime.Returns[str]]
@@ -218,17 +218,20 @@ class AsyncTransport:
         """Send a request once."""
         if request.wait or request.timeout or request.patience:  # long polls, renewals and heartbeats never queue
             return await self._exchange(request, None)
-        pool = await self.connections.pool()
-        gate, lanes = pool.gate, pool.free_lanes
-        if not await gate.enter(self.timeout):
+        lanes = (await self.connections.pool()).short_lanes
+        if not await lanes.gate.enter(self.timeout):
             detail = "the request was not sent, because earlier ones did not finish in time: send fewer at once, or use a producer"
             raise RequestTimeoutError(detail, code="timeout", retryable=True)
-        lane = lanes.pop()
+        return await self.attempt_in(lanes, request)
+
+    async def attempt_in(self, lanes: AsyncLanes, request: Request) -> Any:
+        """Send a request once, and then leave the gate that the caller has entered."""
+        lane = lanes.free.pop()
         try:
             return await self._exchange(request, lane)
         finally:
-            lanes.append(lane)
-            gate.leave()
+            lanes.free.append(lane)
+            lanes.gate.leave()
 
     def warn_once(self, subject: str, text: str) -> None:
         """Log the first warning about a topic, which each of its keys would repeat."""
@@ -236,7 +239,7 @@ class AsyncTransport:
             self._warned.add(subject)
             logger.warning("%s", text)
 
-    async def _exchange(self, request: Request, lane: int | None) -> Any:
+    async def _exchange(self, request: Request, lane: object) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
         exchange = AsyncExchange(self, request, lane)
         async with exchange as response:
@@ -254,7 +257,7 @@ class AsyncTransport:
                 logger.warning("%s", warning)
         return document
 
-    async def send(self, pool: AsyncPool, exchange: AsyncExchange, request: Request, lane: int | None) -> httpx.Response:
+    async def send(self, pool: AsyncPool, exchange: AsyncExchange, request: Request, lane: object) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
         server = exchange.server
@@ -366,7 +369,7 @@ class AsyncExchange:
     This is not a generator, because an event loop that ends closes all generators at once, in no particular order.
     """
 
-    def __init__(self, transport: AsyncTransport, request: Request, lane: int | None = None) -> None:
+    def __init__(self, transport: AsyncTransport, request: Request, lane: object = None) -> None:
         self._lane = lane
         self._transport = transport
         self._request = request

@@ -34,6 +34,8 @@ if TYPE_CHECKING:
     from .handler import AsyncHandler
 
 _ABORT_TIME = 2.0
+_LAST_ACK_TIME = 3.0
+"""For how many seconds after a shutdown's deadline the worker still tries to send outcomes."""
 _MIN_ACK_TIMEOUT = 5.0
 _MIN_RENEW_TIMEOUT = 1.0
 _PROGRESS_INTERVAL = 0.25
@@ -93,6 +95,7 @@ class AsyncWorker:
         self._ack_deadline = math.inf  # set when no handler runs any longer
         self._throttled: set[str] = set()  # the tasks that wait for a quota, which receives must leave to them
         self._stopped = False
+        self._deadline = math.inf  # of the shutdown, set by a stop
         self._cut_off = False  # The running jobs were given back.
         self._ended = False
         self._failure: BaseException | None = None
@@ -109,35 +112,42 @@ class AsyncWorker:
             else:
                 await self._supervise()
             for task in others[1:]:
-                await task.join()
+                await self._join(task)
             await self._drain(acker, self._transport.retry_for)
+            if self._acks and self._failure is None:
+                detail = f"the outcomes of {len(self._acks)} of the jobs were not confirmed in time, so those jobs may run again"
+                await report(self._on_error, ChronikError(detail, code="shutdown_timeout", outcome="unknown"))
             await self._handler.wait_for_cleanup()
         except BaseException as error:
             self._fail(error)
             for task in others:
                 await task.abandon()
-            await self._drain(acker, _ABORT_TIME, wait=_ABORT_TIME)
+            await self._drain(acker, _ABORT_TIME, limit=_ABORT_TIME)
             raise
         finally:
             with self._state:
                 self._ended = True
                 self._state.notify_all()
-            await acker.abandon()
-            await others[0].abandon()
-        await others[0].join(_MIN_RENEW_TIMEOUT)
+            for task in (acker, *others):
+                await task.abandon()
+        await self._join(others[0], _MIN_RENEW_TIMEOUT)
         if self._failure is not None:
             raise self._failure
+
+    async def _join(self, task: runtime.Task[None], limit: float = math.inf) -> None:
+        """Wait for a task, for at most `limit` seconds, and no longer than a shutdown allows."""
+        end = time.monotonic() + limit
+        while not await task.join(TICK) and time.monotonic() < end:
+            if self._stopping() and time.monotonic() >= self._deadline + _LAST_ACK_TIME:
+                return
 
     async def _supervise(self) -> None:
         """Start the runners, and return when they have ended or the shutdown's deadline has passed."""
         runners: list[runtime.Task[None]] = []
-        deadline = math.inf
         try:
             runners.extend(self._start("handler", self._run_jobs) for _ in range(self._concurrency))
             while runners:
-                if self._stopping() and self._stopped:
-                    deadline = min(deadline, time.monotonic() + self._shutdown_timeout)
-                if time.monotonic() >= deadline:
+                if self._stopping() and time.monotonic() >= self._deadline:
                     break
                 if await runners[-1].join(TICK):
                     runners.pop()
@@ -167,13 +177,13 @@ class AsyncWorker:
             self._handler.leave_behind(task)
         return unfinished
 
-    async def _drain(self, acker: runtime.Task[None], budget: float, wait: float | None = None) -> None:
+    async def _drain(self, acker: runtime.Task[None], budget: float, limit: float = math.inf) -> None:
         """Send the remaining acknowledgements."""
         self._stop_runners()
         with self._state:
             self._ack_deadline = time.monotonic() + budget
             self._state.notify_all()
-        await acker.join(wait)
+        await self._join(acker, limit)
 
     def _stop_runners(self) -> None:
         """Start no further jobs, and give back those that wait."""
@@ -208,6 +218,7 @@ class AsyncWorker:
     def _stopping(self) -> bool:
         if self._stop_requested():  # remembered, because the application may clear its event before every task has seen it
             self._stopped = True
+            self._deadline = min(self._deadline, time.monotonic() + self._shutdown_timeout)
         return self._stopped or self._cut_off or self._failure is not None
 
     def _is_throttled(self) -> bool:

@@ -95,8 +95,10 @@ class Job(Record):
 
     def _accept_with(self, result: object) -> Ack:
         """Return an accept, whatever is wrong with the result, because finished work must not run again."""
-        if result is None or self._max_result_bytes is None:
+        if self._max_result_bytes is None:
             return Ack("accept", self.receipt)
+        if result is None:  # A plain accept would leave the job without a result.
+            return Ack("accept", self.receipt, value=b"null", job=self._name)
         try:
             value = encode_document("the result", result, self._transport.encode, self._max_result_bytes)
         except Exception as error:

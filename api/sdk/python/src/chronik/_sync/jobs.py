@@ -28,6 +28,8 @@ _RESULT_GRACE = 2.0
 """How long a response may take after the caller's timeout."""
 _MIN_POLL_TIME = 0.25
 """A node that shuts down responds without waiting."""
+_TURN_WAIT = 0.25
+"""The seconds of one poll while too many calls wait. With the number of their lanes, it limits the rate of requests."""
 
 
 class JobHandle:
@@ -61,27 +63,43 @@ class JobHandle:
         job: types.QueueJob | None = None
         while True:
             began = time.monotonic()
-            left = max(deadline - began, 0)
-            wait, failure = min(left, _RESULT_WAIT), None
-            request = Request("GET", self._path, {"wait": f"{wait:.3f}"}, wait=wait, timeout=left - wait + _RESULT_GRACE, trace={})
+            failure = None
             try:
-                job = cast("types.QueueJob", self._transport.attempt(request))
+                job = self._poll(deadline) or job
             except ChronikError as error:
                 # A token can expire during a wait. The next request has a new token, or fails immediately.
                 error.retryable |= error.code == "credentials_expired" and time.monotonic() - began > _MIN_POLL_TIME
                 failure, pause = error, retry.pause_after(error)
                 report(self._transport.on_error, error)
             else:
-                if job["state"] not in UNFINISHED:
+                if job and job["state"] not in UNFINISHED:
                     return result_of(name, job)
                 retry.reset()
                 pause = began + _MIN_POLL_TIME - time.monotonic()
             if time.monotonic() >= deadline:
-                status = f"it is {job['state']}" if job and not failure else f"its state is unknown after {failure}"
+                cause = failure or "waiting behind the client's other calls of result()"
+                status = f"it is {job['state']}" if job and not failure else f"its state is unknown after {cause}"
                 raise ResultTimeoutError(
                     f"job {name} has no result after {limit:g}s: {status}", code="result_timeout", job=job
                 ) from failure
             self._transport.pause(min(pause, deadline - time.monotonic()))
+
+    def _poll(self, deadline: float) -> types.QueueJob | None:
+        """Return the job's state, or None if the deadline has passed and no lane was free.
+
+        A call without a long poll takes turns with the others, so that slow jobs do not hide a finished job. If its
+        deadline comes before its turn, it checks the job once more.
+        """
+        polls, turns, checks = (self._transport.connections.pool()).result_lanes
+        choices = (polls, -math.inf, _RESULT_WAIT), (turns, deadline, _TURN_WAIT), (checks, deadline + _RESULT_GRACE / 2, 0)
+        for lanes, until, longest in choices:
+            if lanes.gate.enter(max(until - time.monotonic(), 0)):
+                left = deadline - time.monotonic()
+                wait = min(max(left, 0), longest)
+                timeout = max(left - wait + _RESULT_GRACE, _RESULT_GRACE / 2)
+                request = Request("GET", self._path, {"wait": f"{wait:.3f}"}, wait=wait, timeout=timeout, trace={})
+                return cast("types.QueueJob", self._transport.attempt_in(lanes, request))
+        return None
 
     def sign(self, *, expires_in: Duration | None = None) -> types.SignedURL:
         """Return a URL that shows this job's state, progress and result without credentials, by default for an hour.

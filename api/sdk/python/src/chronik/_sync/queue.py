@@ -225,7 +225,8 @@ class Queue:
             stop: When it is set, finish the jobs that were received, acknowledge them and return. In the main thread, Client
                 does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
             shutdown_timeout: How long jobs may run after a stop. Their handlers are then canceled as at `timeout`, and the jobs
-                are delivered again without using a delivery. With this option, no job runs in the caller's thread.
+                are delivered again without using a delivery. The worker then tries for at most 3 seconds to send the outcomes.
+                With this option, no job runs in the caller's thread.
             worker_name: Names this worker in its jobs and in the queue's activity. The default is HOSTNAME:PID.
         """
         runtime.check_callback("handler", handler)

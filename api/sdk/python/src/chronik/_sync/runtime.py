@@ -13,8 +13,9 @@ import time
 import traceback
 import weakref
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Callable, Generator, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from functools import partial
 from queue import Empty, SimpleQueue
@@ -145,16 +146,35 @@ class Monitor(threading.Condition):
 
 
 class Gate:
-    """Admits a limited number of threads."""
+    """Admits a limited number of threads, in the order of their arrival. With a semaphore, a thread could keep retaking its place."""
 
     def __init__(self, places: int) -> None:
-        self._places = threading.Semaphore(places)
+        self._free = places
+        self._waiters: deque[Future[None]] = deque()
+        self._lock = threading.RLock()  # a signal handler may send a request
 
     def enter(self, timeout: float) -> bool:
-        return self._places.acquire(timeout=min(timeout, threading.TIMEOUT_MAX))
+        with self._lock:
+            if self._free:
+                self._free -= 1
+                return True
+            waiter: Future[None] = Future()
+            self._waiters.append(waiter)
+        try:
+            wait([waiter], min(timeout, threading.TIMEOUT_MAX))
+        except BaseException:
+            if not waiter.cancel():
+                self.leave()
+            raise
+        return not waiter.cancel()
 
     def leave(self) -> None:
-        self._places.release()
+        with self._lock:
+            while self._waiters:
+                if (waiter := self._waiters.popleft()).set_running_or_notify_cancel():
+                    waiter.set_result(None)
+                    return
+            self._free += 1
 
 
 class PerLoop[T]:

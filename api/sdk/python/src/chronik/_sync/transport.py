@@ -27,7 +27,7 @@ from .watch import CHECK_TIME
 if TYPE_CHECKING:
     from .._encoding import TextEncoder
     from .._tracing import Tracing
-    from .connections import Connections, Pool
+    from .connections import Connections, Lanes, Pool
 
 OnError: TypeAlias = Callable[[Exception], object]
 Token: TypeAlias = str | Callable[[], runtime.Returns[str]]
@@ -219,17 +219,20 @@ class Transport:
         """Send a request once."""
         if request.wait or request.timeout or request.patience:  # long polls, renewals and heartbeats never queue
             return self._exchange(request, None)
-        pool = self.connections.pool()
-        gate, lanes = pool.gate, pool.free_lanes
-        if not gate.enter(self.timeout):
+        lanes = (self.connections.pool()).short_lanes
+        if not lanes.gate.enter(self.timeout):
             detail = "the request was not sent, because earlier ones did not finish in time: send fewer at once, or use a producer"
             raise RequestTimeoutError(detail, code="timeout", retryable=True)
-        lane = lanes.pop()
+        return self.attempt_in(lanes, request)
+
+    def attempt_in(self, lanes: Lanes, request: Request) -> Any:
+        """Send a request once, and then leave the gate that the caller has entered."""
+        lane = lanes.free.pop()
         try:
             return self._exchange(request, lane)
         finally:
-            lanes.append(lane)
-            gate.leave()
+            lanes.free.append(lane)
+            lanes.gate.leave()
 
     def warn_once(self, subject: str, text: str) -> None:
         """Log the first warning about a topic, which each of its keys would repeat."""
@@ -237,7 +240,7 @@ class Transport:
             self._warned.add(subject)
             logger.warning("%s", text)
 
-    def _exchange(self, request: Request, lane: int | None) -> Any:
+    def _exchange(self, request: Request, lane: object) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
         exchange = Exchange(self, request, lane)
         with exchange as response:
@@ -255,7 +258,7 @@ class Transport:
                 logger.warning("%s", warning)
         return document
 
-    def send(self, pool: Pool, exchange: Exchange, request: Request, lane: int | None) -> httpx.Response:
+    def send(self, pool: Pool, exchange: Exchange, request: Request, lane: object) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
         server = exchange.server
@@ -365,7 +368,7 @@ class Exchange:
     This is not a generator, because an event loop that ends closes all generators at once, in no particular order.
     """
 
-    def __init__(self, transport: Transport, request: Request, lane: int | None = None) -> None:
+    def __init__(self, transport: Transport, request: Request, lane: object = None) -> None:
         self._lane = lane
         self._transport = transport
         self._request = request
