@@ -213,9 +213,10 @@ export class Job extends ChronikRecord {
 
   /** @internal Returns an accept, whatever is wrong with the result, because finished work must not run again. */
   acceptance(result: unknown): Verdict {
-    if (result === undefined || this.#maxResultBytes === undefined) return { kind: "accept" };
+    if (this.#maxResultBytes === undefined) return { kind: "accept" };
     try {
-      return { kind: "accept", value: encodeDocument("the result", result, this.#maxResultBytes) };
+      // A plain accept would leave the job without a result.
+      return { kind: "accept", value: encodeDocument("the result", result ?? null, this.#maxResultBytes) };
     } catch (error) {
       return { kind: "accept", result_error: clip(describe(error)) ?? "the result is not JSON" };
     }

@@ -56,6 +56,8 @@ export interface AttemptOptions extends CallOptions {
 }
 
 export const noResults = "the queue keeps no results; set its result_ttl_ms";
+const noneStored =
+  "either the queue keeps no results (set its result_ttl_ms), or the worker sent none, for example because it received the job before results were turned on";
 const unfinished = ["waiting", "delayed", "locked"];
 // One long poll must end before the timeouts of proxies.
 const resultWaitMs = 20_000;
@@ -100,7 +102,7 @@ function resultOf(job: Wire["QueueJob"]): unknown {
   if (job.state === "dead") throw new JobDeadError({ code: "job_dead", detail: `${name} is dead: ${job.last_error ?? "its last error is unknown"}`, job });
   if (job.state === "canceled") throw new JobCanceledError({ code: "job_canceled", detail: `${name} was canceled`, job });
   if (job.state === "skipped") throw new JobSkippedError({ code: "job_skipped", detail: `${name} was skipped: ${job.detail ?? "the reason is unknown"}`, job });
-  const reason = job.state === "accepted" ? (job.result_error ?? noResults) : "the queue no longer knows how it ended";
+  const reason = job.state === "accepted" ? (job.result_error ?? noneStored) : "the queue no longer knows how it ended";
   throw new ResultUnavailableError({ code: "result_unavailable", detail: `${name} has ended, but has no result: ${reason}`, job });
 }
 

@@ -127,8 +127,10 @@ export function encodeDocument(what: string, value: unknown, maxBytes: number): 
   const text = stringifyJson(value);
   const size = utf8Length(text);
   if (size > maxBytes) throw new RangeError(`${what} has ${size} bytes as JSON, and the limit is ${maxBytes}; store the data elsewhere, and pass its address`);
-  if (!text.includes("{}")) return text;
-  JSON.stringify(value, (_name, item: unknown) => {
+  if (!/\{(\}|"0":|"type":"Buffer")/.test(text)) return text;
+  JSON.stringify(value, function (this: Record<string, unknown>, name, item: unknown) {
+    // The item of a Buffer is already the result of its toJSON.
+    if (ArrayBuffer.isView(this[name])) throw new TypeError(`JSON cannot represent the binary data in ${what}; convert it to Base64 text or an array`);
     const kind = Object.prototype.toString.call(item).slice(8, -1);
     if (typeof item === "object" && !["Object", "Array", "Null"].includes(kind) && stringifyJson(item) === "{}") {
       throw new TypeError(`JSON would store the ${kind} in ${what} as {}; convert it to text, an array or a plain object`);

@@ -1,4 +1,4 @@
-import { ChronikError, InvalidRequestError } from "./errors.js";
+import { ChronikError, hasCode, InvalidRequestError } from "./errors.js";
 import { isVerdict, type Job, Postpone, Reject, Release } from "./job.js";
 import type { ErrorListener } from "./options.js";
 import { within } from "./otel.js";
@@ -29,6 +29,8 @@ export class Runner {
   readonly #canceled = new Set<ReturnType<typeof setTimeout>>();
   /** The functions that give back the jobs of the running handlers. */
   readonly #calls = new Set<(error: ChronikError) => void>();
+  /** The errors of handlers that were reported. */
+  readonly #reported = new WeakMap<Job, unknown>();
   #abandoned = 0;
   #interrupted = false;
 
@@ -61,6 +63,7 @@ export class Runner {
       } else if (isVerdict(error, "reject")) {
         job.conclude({ kind: "reject", reason: error.message, traceback: tracebackOf(error) });
       } else {
+        this.#reported.set(job, error);
         within(api, span, () => report(error));
         job.conclude({ kind: "release", reason: describe(error), traceback: tracebackOf(error) });
       }
@@ -74,6 +77,7 @@ export class Runner {
     try {
       await job.settlement;
     } catch (error) {
+      if (hasCode(error, "result_rejected") && error === this.#reported.get(job)) return;
       if (job.outcome !== "postponed" || !(error instanceof InvalidRequestError)) throw error;
       // An expired lock would hide the reason, and would look like a crash.
       this.#options.report(error);

@@ -33,7 +33,10 @@ export interface WorkOptions extends JobOptions {
   jobTimeoutMs?: number | undefined;
   /** Stops gracefully: the worker receives nothing more, finishes the jobs that it has, and tries for 10 seconds to acknowledge them. */
   signal?: AbortSignal | undefined;
-  /** How long jobs may run after a stop. Then `job.signal` is aborted, and the jobs are delivered again without using up a delivery. Default: no limit. */
+  /**
+   * How long jobs may run after a stop. Then `job.signal` is aborted, the jobs are delivered again without using up a delivery,
+   * and the worker tries for at most 3 seconds to send the outcomes. Default: no limit.
+   */
   shutdownTimeoutMs?: number | undefined;
   /** Receives the errors of the handler, and those after which the worker continues. */
   onError?: ErrorListener | undefined;
@@ -73,6 +76,8 @@ const progressIntervalMs = 250;
 const maxUnconfirmed = 1000;
 // A younger receive may have locked jobs, so a stop lets it finish and runs them. An older one is only waiting.
 const receiveGraceMs = 500;
+// How long after a shutdown's deadline the worker still tries to send outcomes.
+const lastAckMs = 3000;
 // How long a job that must run alone waits for the others. The worker receives nothing meanwhile.
 const firstPatienceMs = 60_000;
 const maxPatienceMs = 3_600_000;
@@ -182,13 +187,16 @@ export class Worker {
     if (this.#failure) throw this.#hasReceived ? explainDeletedQueue(this.#failure.error, this.#queue) : this.#failure.error;
   }
 
-  /** Interrupts the handlers at the deadline after a stop. Returns a function that stops this. */
+  /** Interrupts the handlers at the deadline after a stop, and soon afterwards the acknowledgements. Returns a function that stops this. */
   #watchShutdown(): () => void {
     const { signal } = this.#options;
     if (!signal || this.#shutdownMs === Infinity) return () => {};
     let timer: ReturnType<typeof setTimeout> | undefined;
     const unlisten = onAbort(signal, () => {
-      timer = setTimeout(() => this.#runner.interrupt(this.#shutdownMs), Math.min(this.#shutdownMs, maxDelayMs));
+      timer = setTimeout(() => {
+        timer = setTimeout(() => this.#acknowledging.abort(unconfirmed()), lastAckMs);
+        this.#runner.interrupt(this.#shutdownMs);
+      }, Math.min(this.#shutdownMs, maxDelayMs));
     });
     return () => {
       unlisten();
@@ -400,6 +408,10 @@ export class Worker {
 
 function isRestarting(error: unknown): boolean {
   return hasCode(error, "shutting_down", "not_ready") || (error instanceof NetworkError && error.detail.includes("ECONNREFUSED"));
+}
+
+function unconfirmed(): ChronikError {
+  return new ChronikError({ code: "shutdown_timeout", detail: "the outcome of a job was not confirmed in time, so the job may run again", outcome: "unknown" });
 }
 
 function notStarted(job: Job, why: string): ChronikError {

@@ -55,8 +55,9 @@ describe("results", { concurrency: true }, () => {
   test("a result that cannot be stored is reported, and its job is accepted", async () => {
     const cycle = [];
     cycle.push(cycle);
-    const reasons = [/262146 bytes/, /NaN/, /circular/, /function/, /Response/, /Set/];
-    const { jobs, errors } = await runJobs(["é".repeat(128 << 10), NaN, cycle, () => {}, new Response(), { id: 1n, tags: new Set([1]) }]);
+    const reasons = [/262146 bytes/, /NaN/, /circular/, /function/, /Response/, /Set/, /binary/, /binary/, /ArrayBuffer/];
+    const binary = [Uint8Array.of(1), { file: Buffer.from("x") }, new ArrayBuffer(1)];
+    const { jobs, errors } = await runJobs(["é".repeat(128 << 10), NaN, cycle, () => {}, new Response(), { id: 1n, tags: new Set([1]) }, ...binary]);
     assert.deepEqual(errors.map(({ code }) => code), reasons.map(() => "result_rejected"));
     assert.match(errors[0].detail, /^job t-.*\/0\/0 is accepted, but without its result/);
     for (const [i, message] of reasons.entries()) await assert.rejects(jobs[i].result(), { name: "ResultUnavailableError", message });
@@ -67,7 +68,23 @@ describe("results", { concurrency: true }, () => {
     let encoded = false;
     const { jobs, errors } = await runJobs([{ toJSON: () => (encoded = true) }], { result_ttl_ms: null }, own);
     assert.deepEqual([encoded, errors, typeof JSON.parse(bodies[0]).accept[0]], [false, [], "string"]);
-    await assert.rejects(jobs[0].result(), { code: "result_unavailable", message: /set its result_ttl_ms/ });
+    await assert.rejects(jobs[0].result(), { code: "result_unavailable", message: /set its result_ttl_ms.*the worker sent none/ });
+  });
+
+  test("a handler that returns nothing sends null", async () => {
+    const { own, bodies } = behindProxy(Infinity);
+    await runJobs([undefined], {}, own);
+    assert.equal(JSON.parse(bodies[0]).accept[0].result, null);
+  });
+
+  test("a rejected result of a handler's own accept is reported once", async () => {
+    for (const result_ttl_ms of [600_000, null]) {
+      const { topic, queue } = await setUp({ result_ttl_ms });
+      await topic.write("x");
+      const [stop, errors] = [new AbortController(), []];
+      await queue.work((job) => (stop.abort(), job.accept({ result: NaN })), { signal: stop.signal, onError: ({ code }) => errors.push(code) });
+      assert.deepEqual(errors, ["result_rejected"]);
+    }
   });
 
   test("large results are sent in requests of less than 1 MiB", async () => {

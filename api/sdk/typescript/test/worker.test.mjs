@@ -156,6 +156,12 @@ test("a shutdown does not wait for its deadline, and starts no job after it", si
   assert.deepEqual([late.log, late.errors], [["100: postpone 0 0"], []]);
 }));
 
+test("during an outage, a shutdown ends three seconds after its deadline", simulated(async () => {
+  const { work, errors } = queueOf([[{}, {}]], ({ route }) => route === "ack" && gate());
+  await work((job) => job.offset === 0 || gate(), { concurrency: 3, shutdownTimeoutMs: 2000 });
+  assert.deepEqual([errors, performance.now()], [range(3).map(() => "shutdown_timeout"), 5000]);
+}));
+
 const renewalsOf = (requests) => requests.filter(({ renew }) => renew).map(({ at, renew }) => [at, renew[0].progress]);
 
 test("progress is coalesced, and repeated with each renewal", simulated(async () => {
