@@ -54,8 +54,8 @@ At the time limit, SIGKILL follows after 0.3s, so that the command never overlap
 
 After Ctrl-C or SIGTERM, the worker waits for the running commands. A second signal stops
 them and releases their records without counting the delivery. So does --shutdown-timeout,
-which stops them as the time limit does. If the command cannot be started, the worker exits
-with 1.
+which stops them as the time limit does. The worker then exits within 3s, and names the records
+whose outcomes it could not send. If the command cannot be started, the worker exits with 1.
 
 Examples:
 

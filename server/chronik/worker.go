@@ -60,7 +60,7 @@ func (w *worker) run(ctx, abort context.Context) error {
 	}
 	copying, stopCopying := context.WithCancel(context.WithoutCancel(ctx))
 	w.copying = copying
-	app := client.NewApp(w.api, client.AppOptions{NoTracing: true, OnError: func(err error) { w.logf("%v", err) }})
+	app := client.NewApp(w.api, client.AppOptions{NoTracing: true, OnError: w.report})
 	err = app.Queue(w.cmd.Name).RunTasks(ctx, o, w.start)
 	w.processes.Wait() // A command that has exceeded its time limit may still need its SIGKILL.
 	stopCopying()
@@ -108,6 +108,9 @@ func (w *worker) count(r client.JobResult) {
 	case errors.Is(r.Err, client.ErrLockLost):
 		w.lost.Add(1)
 		w.logf("%s: the command was stopped because %v", job, r.Err)
+	case r.LockLost && errors.Is(r.Err, client.ErrShutdown): // An attempt whose response was lost may have ended the lock.
+		w.released.Add(1)
+		w.logf("%s: the command was stopped at the shutdown timeout; its release was not confirmed, so its delivery may count", job)
 	case r.LockLost:
 		w.lost.Add(1)
 		w.logf("%s: the lock was lost before the acknowledgment, so the record may be processed again", job)
@@ -119,6 +122,13 @@ func (w *worker) count(r client.JobResult) {
 		w.logf("%s: delivery %d failed: %v", job, r.Attempt, r.Err)
 	default:
 		w.accepted.Add(1)
+	}
+}
+
+// report prints an error after which the worker continues. --quiet does not hide an outcome that was never confirmed.
+func (w *worker) report(err error) {
+	if !w.cmd.Quiet || errors.Is(err, client.ErrShutdown) {
+		fmt.Fprintf(w.streams.Err, "chronik: %v\n", err)
 	}
 }
 

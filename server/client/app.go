@@ -30,7 +30,7 @@ var (
 // AppOptions configure an [App]. The zero value is ready.
 type AppOptions struct {
 	// RetryFor limits a call with all its attempts, of which each gets at most half. The default is a minute, so lower
-	// it for calls in a web request. Followers, consumers and workers retry for as long as they run.
+	// it for calls in a web request. Followers, consumers, workers and waits for a job retry for as long as they run.
 	RetryFor time.Duration
 	// OnError gets the errors that no call returns, such as those of handlers and of requests that are retried in the
 	// background. It is called concurrently. The default logs them with package slog.

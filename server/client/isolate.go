@@ -67,7 +67,7 @@ func (w *worker) postponeSuspect(r *QueueRecord, delay time.Duration) {
 }
 
 func (w *worker) ackSuspect(acks Acks) error {
-	ctx, cancel := withGrace(w.acking, finalAckTime)
+	ctx, cancel := w.ackContext()
 	defer cancel()
 	return w.locks.ackAtNewNode(ctx, acks)
 }

@@ -23,8 +23,8 @@ var (
 	ErrJobDead     = errors.New("the job is dead")
 	ErrJobCanceled = errors.New("the job was canceled")
 	ErrJobSkipped  = errors.New("the job was skipped")
-	// ErrNoResult means that the result was rejected or has expired, that the queue keeps no results, or that it no longer
-	// knows how the job has ended.
+	// ErrNoResult means that the result was rejected or has expired, that the worker sent none, that the queue keeps no
+	// results, or that it no longer knows how the job has ended.
 	ErrNoResult = errors.New("the job has ended without a result")
 )
 
@@ -38,7 +38,8 @@ func (e *JobError) Error() string {
 	case "dead":
 		reason = j.LastError
 	case "accepted":
-		reason = cmp.Or(j.ResultError, "the queue keeps no results; set its result_ttl_ms")
+		reason = cmp.Or(j.ResultError, "either the queue keeps no results (set its result_ttl_ms), or the worker sent none, "+
+			"for example because it received the job before results were turned on")
 	case "done":
 		reason = cmp.Or(j.ResultError, "the queue no longer knows how it has ended")
 	}
@@ -82,7 +83,8 @@ func (j Job) DecodeResult(v any) error {
 // JobHandle is one job of a queue.
 type JobHandle struct {
 	ID JobID
-	// Retrier replaces the default of Wait and Result, which retries each failure for [AppOptions.RetryFor].
+	// Retrier replaces the default of Wait and Result, which reports temporary errors to [AppOptions.OnError] and
+	// retries them until the context ends.
 	Retrier *Retrier
 
 	queue *QueueHandle
@@ -112,10 +114,10 @@ func (h *JobHandle) Result(ctx context.Context, v any) error {
 	return j.DecodeResult(v)
 }
 
-// Wait returns the job once it has ended in any way, also through failovers. Only ctx limits the wait for a worker.
+// Wait returns the job once it has ended in any way, also through failovers. Only ctx limits the wait.
 func (h *JobHandle) Wait(ctx context.Context) (Job, error) {
 	app := h.queue.app
-	retrier := cmp.Or(h.Retrier, &Retrier{Client: app.client, For: app.options.RetryFor, strictTLS: true})
+	retrier := cmp.Or(h.Retrier, app.background)
 	for ctx = withoutSpan(ctx); ; {
 		var j Job
 		wait, began, ended := jobWait, time.Now(), false

@@ -59,7 +59,8 @@ type WorkOptions struct {
 	// UntilEmpty ends the worker when the queue has no waiting, locked or delayed jobs.
 	UntilEmpty bool
 	// ShutdownTimeout is how long the running jobs may continue once the worker stops. They are then canceled, and returned
-	// without counting their deliveries. By default, there is no limit.
+	// without counting their deliveries. Outcomes that are not confirmed 3 seconds later go to OnError, as [ErrShutdown].
+	// By default, there is no limit.
 	ShutdownTimeout time.Duration
 	// Name identifies the worker in its jobs and in [QueueActivity], in up to 128 bytes. The default is HOSTNAME:PID.
 	Name string

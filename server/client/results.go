@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"encoding"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
@@ -36,8 +37,8 @@ func (r *QueueRecord) acceptance(result []byte, err error) *Acceptance {
 	text, invalid := compactJSON(result)
 	switch {
 	case err != nil:
-	case len(result) == 0:
-		return &Acceptance{Receipt: r.Receipt}
+	case len(result) == 0: // An accept without the field would leave the job without a result.
+		return &Acceptance{Receipt: r.Receipt, Result: json.RawMessage("null")}
 	case invalid != nil:
 		err = invalid
 	case len(text) > r.MaxResultBytes:
@@ -58,6 +59,9 @@ func encodeValue(marshal func(any) ([]byte, error), value any) (text []byte, err
 	switch value.(type) {
 	case nil, string, []byte, json.RawMessage: // AppOptions.Marshal need not handle these.
 		marshal = json.Marshal
+	case json.Marshaler, encoding.TextMarshaler:
+	case error: // Most errors would become {}.
+		return nil, fmt.Errorf("cannot encode the error %q as JSON; pass its text, or return it to fail the job", value)
 	}
 	text, err = marshal(value)
 	if err != nil {
@@ -79,7 +83,8 @@ func compactJSON(text []byte) (json.RawMessage, error) {
 }
 
 // SetResult sets the job's result, which is stored as JSON if the handler returns nil and the queue has a ResultTTLMs.
-// If value is too large or has no JSON form, the job is accepted without it, and [AppOptions.OnError] gets [ErrNoResult].
+// The default is null. If value is too large or has no JSON form, like an error without a MarshalJSON method, the job is
+// accepted without it, and [AppOptions.OnError] gets [ErrNoResult].
 func (d *Delivery) SetResult(value any) {
 	if t := d.task; t != nil && t.record.MaxResultBytes > 0 {
 		text, err := encodeValue(t.marshal, value)

@@ -66,6 +66,7 @@ func TestResults(t *testing.T) {
 		"too large":     {value: html + "<", problem: "262145 bytes"},
 		"beyond a body": {value: strings.Repeat("x", 11<<20), problem: "the limit is 262144"},
 		"no JSON":       {value: func() {}, problem: "cannot encode"},
+		"error":         {value: errors.New("no paper"), problem: "no paper"},
 		"panic":         {value: panicsAsJSON{}, problem: "boom"},
 		"not UTF-8":     {value: json.RawMessage("\"\xff\""), problem: "JSON"},
 		"deep":          {value: json.RawMessage(strings.Repeat("[", 9999) + strings.Repeat("]", 9999)), problem: "too deeply"},
@@ -118,7 +119,7 @@ func TestJobsWithoutAResult(t *testing.T) {
 		job.SetResult(1)
 		return nil
 	})
-	expect(job, ErrNoResult, "keeps no results")
+	expect(job, ErrNoResult, "keeps no results (set its result_ttl_ms), or the worker sent none")
 
 	job = enqueue(t, q, topic.With(TopicOptions{Acks: "none"}), Message{Value: 1})
 	workOnce(t, q, WorkOptions{}, func(context.Context, *Delivery) error { return RejectJob(errors.New("no such user")) })
@@ -139,7 +140,7 @@ func TestJobsWithoutAResult(t *testing.T) {
 func TestWaitOutlastsOutagesAndEarlyResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, requests := time.Now(), 0
-		app := mockApp(t, AppOptions{RetryFor: 10 * time.Second}, func(r *http.Request) (*http.Response, error) {
+		app := mockApp(t, AppOptions{RetryFor: 10 * time.Second, OnError: func(error) {}}, func(r *http.Request) (*http.Response, error) {
 			if !strings.Contains(r.URL.Path, "/jobs/") { // The others are checks of the nodes.
 				return respond(http.StatusOK, `{}`)
 			}
@@ -148,6 +149,8 @@ func TestWaitOutlastsOutagesAndEarlyResponses(t *testing.T) {
 			case since < 2*time.Second: // The node shuts down.
 			case since < time.Minute:
 				return respond(http.StatusConflict, `{"title":"open","code":"in_transaction","retryable":true}`)
+			case since > 10*time.Minute && since < 15*time.Minute: // This outage is longer than RetryFor.
+				return nil, io.ErrUnexpectedEOF
 			case since > time.Hour:
 				return respond(http.StatusOK, `{"state":"accepted","result":7}`)
 			case r.URL.Query().Has("wait"): // Every long poll fails just before its end.
@@ -166,7 +169,7 @@ func TestWaitOutlastsOutagesAndEarlyResponses(t *testing.T) {
 		if err := job.Result(ctx, &result); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 90*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		if err := job.Result(t.Context(), &result); err != nil || result != 7 || requests > 1000 {
+		if err := job.Result(t.Context(), &result); err != nil || result != 7 || requests > 1300 {
 			t.Errorf("%d, %v after %d requests", result, err, requests)
 		}
 	})
@@ -316,7 +319,7 @@ func TestShutdownTimeout(t *testing.T) {
 		records[i].Key = &records[i].Receipt
 	}
 	acceptsLate := func(body string, at time.Duration) int {
-		if strings.Contains(body, "accept") && at < 75*time.Second {
+		if strings.Contains(body, "accept") && at < 66*time.Second {
 			return http.StatusServiceUnavailable
 		}
 		return http.StatusOK
@@ -331,15 +334,44 @@ func TestShutdownTimeout(t *testing.T) {
 				t.Error(cause)
 			}
 		default:
-			time.Sleep(70 * time.Second)
+			time.Sleep(66 * time.Second)
 		}
 		return nil
 	}
 	got, _, took := ackScript(t, WorkOptions{Concurrency: 3, ShutdownTimeout: 5 * time.Second}, records, acceptsLate, handle)
 	_, got, _ = strings.Cut(got, "1m5s ")
 	if !strings.HasPrefix(got, "{postpone:[{obeys,delay_ms:0}]}\n1m5.5s {postpone:[{hangs,delay_ms:0}]}\n") ||
-		!strings.HasSuffix(got, " {accept:[finishes]}\n") || took > 77*time.Second {
+		!strings.HasSuffix(got, " {accept:[finishes]}\n") || took > 68*time.Second {
 		t.Errorf("after %v:\n%s", took, got)
+	}
+}
+
+func TestShutdownEndsDuringAnOutage(t *testing.T) {
+	o, records := WorkOptions{Concurrency: 2, ShutdownTimeout: 5 * time.Second}, []QueueRecord{{Receipt: "a"}, {Receipt: "b", Delivery: 2}}
+	outage := func(body string, _ time.Duration) int {
+		if strings.Contains(body, "renew") {
+			return http.StatusOK
+		}
+		return http.StatusServiceUnavailable
+	}
+	_, reports, took := ackScript(t, o, records, outage, func(ctx context.Context, job *Delivery) error {
+		if job.Attempt == 2 {
+			<-ctx.Done()
+		}
+		return nil
+	})
+	reports = slices.DeleteFunc(reports, func(err error) bool { return !errors.Is(err, ErrShutdown) })
+	if len(reports) != 2 || took != 68*time.Second {
+		t.Errorf("after %v: %v", took, reports)
+	}
+}
+
+func TestHandlerWithoutAResultSendsNull(t *testing.T) {
+	records := []QueueRecord{{Receipt: "a", MaxResultBytes: 100}}
+	ok := func(string, time.Duration) int { return http.StatusOK }
+	got, _, _ := ackScript(t, WorkOptions{}, records, ok, func(context.Context, *Delivery) error { return nil })
+	if got != "0s {accept_results:[{a,result:null}]}\n" {
+		t.Error(got)
 	}
 }
 

@@ -27,6 +27,8 @@ const (
 	newQueueLock = 30 * time.Second
 	// finalAckTime limits an acknowledgment after an abort.
 	finalAckTime = 5 * time.Second
+	// shutdownAckTime is how long after the shutdown timeout the worker still tries to send outcomes.
+	shutdownAckTime = 3 * time.Second
 	// cancelGrace is how long a canceled task may take to end before it counts as hung.
 	cancelGrace = 10 * time.Second
 	// releaseGrace lets a task end at its time limit before its retry can start. The queue keeps the lock for a second.
@@ -44,6 +46,7 @@ type worker struct {
 	abort   context.Context // the parent of the jobs' contexts
 	overdue <-chan struct{} // closed releaseGrace after the shutdown timeout; nil without that option
 	acking  context.Context // ends when acknowledgments get their last finalAckTime
+	cutOff  context.Context // ends all acknowledgments, shutdownAckTime after the shutdown timeout
 	stop    context.CancelFunc
 	failure atomic.Pointer[error]
 
@@ -71,15 +74,17 @@ func (w *worker) run(ctx context.Context) error {
 	}
 	acking, stopAcking := context.WithCancel(abort)
 	defer stopAcking()
-	w.abort, w.acking = abort, acking
-	if limit := w.options.ShutdownTimeout; limit > 0 { // It leaves acking alone, so that finished jobs keep their retries.
+	w.abort, w.acking, w.cutOff = abort, acking, context.Background()
+	if limit := w.options.ShutdownTimeout; limit > 0 {
 		jobs, shutDown := context.WithCancelCause(abort)
 		due, cancelDue := withGrace(ctx, limit)
 		defer cancelDue()
 		context.AfterFunc(due, func() { shutDown(ErrShutdown) })
 		overdue, cancelOverdue := withGrace(due, releaseGrace)
 		defer cancelOverdue()
-		w.abort, w.overdue = jobs, overdue.Done()
+		cutOff, cancelCutOff := withGrace(due, shutdownAckTime)
+		defer cancelCutOff()
+		w.abort, w.overdue, w.cutOff = jobs, overdue.Done(), cutOff
 	}
 	if w.options.Retrier == nil { // The default has no limit, so an outage would keep a stop from ending.
 		overdue, cancel := withGrace(ctx, w.app.options.RetryFor)
@@ -260,6 +265,8 @@ func (w *worker) await(r *QueueRecord, task Task, cancel context.CancelCauseFunc
 			result.traceback = shorten(task.Traceback())
 		} else if finished, ok := task.(ResultTask); ok && r.MaxResultBytes > 0 {
 			result.result = r.acceptance(finished.Result())
+		} else if r.MaxResultBytes > 0 {
+			result.result = r.acceptance(nil, nil)
 		}
 		return result
 	case <-timeout:
@@ -305,20 +312,34 @@ func resultOf(r *QueueRecord, err error) *JobResult {
 	return result
 }
 
-// settle acknowledges a job. If that is impossible, it ends the worker and returns false.
+// ackContext returns the context of one acknowledgment.
+func (w *worker) ackContext() (context.Context, context.CancelFunc) {
+	ctx, cancel := withGrace(w.acking, finalAckTime)
+	stop := context.AfterFunc(w.cutOff, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// settle acknowledges a job. If that is impossible, it returns false, and the worker ends.
 func (w *worker) settle(r *QueueRecord, result *JobResult) bool {
 	if result.LockLost {
 		return true
 	}
-	ctx, cancel := withGrace(w.acking, finalAckTime)
+	ctx, cancel := w.ackContext()
 	defer cancel()
 	err := w.locks.settle(ctx, r.Receipt, result)
 	result.LockLost = errors.Is(err, errLockExpired)
-	if err != nil && !result.LockLost {
+	switch {
+	case err == nil || result.LockLost:
+		return true
+	case w.cutOff.Err() != nil:
+		w.report(r, fmt.Errorf("%w, and the job's outcome was not confirmed, so the job may run again: %w", ErrShutdown, err))
+	default:
 		w.fail(fmt.Errorf("%s was not acknowledged and may be processed again: %w", r.position(), err))
-		return false
 	}
-	return true
+	return false
 }
 
 func (w *worker) publish(r *QueueRecord, result *JobResult) {
