@@ -29,9 +29,13 @@ func TestSignupSendsAMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer app.Close()
+	handler, err := routes(t.Context(), app)
+	if err != nil {
+		t.Fatal(err)
+	}
 
 	response := httptest.NewRecorder()
-	routes(app).ServeHTTP(response, httptest.NewRequest("POST", "/signup", strings.NewReader(`{"email":"user@example.com"}`)))
+	handler.ServeHTTP(response, httptest.NewRequest("POST", "/signup", strings.NewReader(`{"email":"user@example.com"}`)))
 	if response.Code != http.StatusAccepted {
 		t.Fatalf("status %d: %s", response.Code, response.Body)
 	}
@@ -47,16 +51,20 @@ func TestRequestReturnsTheResultOfItsJob(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer app.Close()
-	// The request may be faster than the worker's setup.
-	if _, err := app.Queue("mailers").Ensure(t.Context(), client.QueueSpec{Topics: []string{"mails"}}); err != nil {
+	handler, err := routes(t.Context(), app)
+	if err != nil {
 		t.Fatal(err)
+	}
+	// A request may be faster than the worker's setup.
+	if q, err := app.Client().Queue(t.Context(), "mailers"); err != nil || q.ResultTTLMs == 0 {
+		t.Fatalf("the web process has not set up the queue: %+v, %v", q, err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error)
 	go func() { stopped <- worker(ctx) }()
 
 	response := httptest.NewRecorder()
-	routes(app).ServeHTTP(response, httptest.NewRequest("POST", "/test-mail", strings.NewReader(`{"email":"user@example.com"}`)))
+	handler.ServeHTTP(response, httptest.NewRequest("POST", "/test-mail", strings.NewReader(`{"email":"user@example.com"}`)))
 	stop()
 	if err := <-stopped; err != nil || strings.TrimSpace(response.Body.String()) != `{"sent_to":"user@example.com","attempts":1}` {
 		t.Fatalf("status %d: %s; worker: %v", response.Code, response.Body, err)

@@ -20,7 +20,11 @@ func web(ctx context.Context) error {
 		return err
 	}
 	defer app.Close()
-	server := &http.Server{Addr: "127.0.0.1:" + cmp.Or(os.Getenv("PORT"), "3000"), Handler: routes(app), ReadTimeout: 10 * time.Second}
+	handler, err := routes(ctx, app)
+	if err != nil {
+		return err
+	}
+	server := &http.Server{Addr: "127.0.0.1:" + cmp.Or(os.Getenv("PORT"), "3000"), Handler: handler, ReadTimeout: 10 * time.Second}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
 	select {
@@ -31,9 +35,12 @@ func web(ctx context.Context) error {
 	}
 }
 
-func routes(app *client.App) http.Handler {
-	mails, mailers := app.Topic("mails"), app.Queue("mailers")
-	mux := http.NewServeMux()
+func routes(ctx context.Context, app *client.App) (http.Handler, error) {
+	mailers, err := ensureQueue(ctx, app)
+	if err != nil {
+		return nil, err
+	}
+	mails, mux := app.Topic("mails"), http.NewServeMux()
 	mux.HandleFunc("POST /signup", withEmail(func(ctx context.Context, w http.ResponseWriter, email string) error {
 		mail := Mail{Email: email, Subject: "Welcome", RequestedAt: time.Now()}
 		if _, err := mails.Write(ctx, client.Message{Value: mail}); err != nil {
@@ -54,7 +61,7 @@ func routes(app *client.App) http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		return json.NewEncoder(w).Encode(receipt)
 	}))
-	return otelhttp.NewHandler(mux, "web")
+	return otelhttp.NewHandler(mux, "web"), nil
 }
 
 // withEmail reads the address in a request, and gives its handler 15 seconds.

@@ -21,11 +21,18 @@ func worker(ctx context.Context) error {
 	if _, err := app.EnsureSchedule(ctx, "digest", client.ScheduleSpec{Cron: "0 8 * * *", Topic: "mails"}, digest); err != nil {
 		return err
 	}
-	mailers := app.Queue("mailers")
-	if _, err := mailers.Ensure(ctx, client.QueueSpec{Topics: []string{"mails"}, ResultTTLMs: time.Hour.Milliseconds()}); err != nil {
+	mailers, err := ensureQueue(ctx, app)
+	if err != nil {
 		return err
 	}
 	return mailers.Work(ctx, client.WorkOptions{Concurrency: 8, Timeout: 30 * time.Second, ShutdownTimeout: 20 * time.Second}, send)
+}
+
+// ensureQueue is called by both processes, because either may start first.
+func ensureQueue(ctx context.Context, app *client.App) (*client.QueueHandle, error) {
+	mailers := app.Queue("mailers")
+	_, err := mailers.Ensure(ctx, client.QueueSpec{Topics: []string{"mails"}, ResultTTLMs: time.Hour.Milliseconds()})
+	return mailers, err
 }
 
 // send delivers one mail. If it fails, the queue retries it.

@@ -26,12 +26,12 @@ def test_signup_sends_a_mail(chronik_client: Client, monkeypatch: pytest.MonkeyP
 
 
 def test_request_returns_the_result_of_its_job(chronik_client: Client) -> None:
-    chronik_client.queue("mailers").ensure("mails", result_ttl_ms=60_000)  # The request may be faster than the worker's setup.
-    stop = Event()
+    app, stop = web.create_app(), Event()
+    assert chronik_client.queue("mailers").describe()["result_ttl_ms"] > 0  # A request may be faster than the worker's setup.
     with ThreadPoolExecutor() as threads:
         working = threads.submit(worker.main, stop)
         try:
-            response = web.create_app().test_client().post("/test-mail", json={"email": "user@example.com"})
+            response = app.test_client().post("/test-mail", json={"email": "user@example.com"})
         finally:
             stop.set()
         working.result()

@@ -6,6 +6,8 @@ from chronik import ChronikError, Client
 from flask import Flask, Response, jsonify, request
 from werkzeug.exceptions import BadRequest
 
+from worker import ensure_queue
+
 
 def requested_email() -> str:
     match request.get_json():
@@ -18,7 +20,7 @@ def create_app() -> Flask:
     app = Flask(__name__)
     # During an outage, the write must fail before the web server's timeout.
     client = Client(timeout=2, retry_for=5)
-    mails, mailers = client.topic("mails"), client.queue("mailers")
+    mails, mailers = client.topic("mails"), ensure_queue(client)
 
     @app.post("/signup")
     def signup() -> tuple[str, int]:

@@ -4,7 +4,14 @@ import os
 from threading import Event
 
 import httpx
-from chronik import Client, Job, Message
+from chronik import Client, Job, Message, Queue
+
+
+def ensure_queue(client: Client) -> Queue:
+    """Both processes call this, because either may start first."""
+    mailers = client.queue("mailers")
+    mailers.ensure("mails", result_ttl_ms=3_600_000)
+    return mailers
 
 
 def send_mail(job: Job) -> dict[str, object]:
@@ -19,9 +26,7 @@ def main(stop: Event | None = None) -> None:
     with Client() as client:
         digest = Message({"email": "team@example.com", "subject": "Daily digest"})
         client.schedule("digest").ensure(cron="0 8 * * *", topic="mails", record=digest)
-        mailers = client.queue("mailers")
-        mailers.ensure("mails", result_ttl_ms=3_600_000)
-        mailers.work(send_mail, concurrency=8, timeout=30, shutdown_timeout=20, stop=stop)
+        ensure_queue(client).work(send_mail, concurrency=8, timeout=30, shutdown_timeout=20, stop=stop)
 
 
 if __name__ == "__main__":

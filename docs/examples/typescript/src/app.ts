@@ -1,6 +1,6 @@
 import { ChronikError, type Client } from "chronik";
 import express from "express";
-import type { Mail, Sent } from "./mailer.js";
+import { ensureQueue, type Mail, type Sent } from "./mailer.js";
 
 const requireEmail: express.RequestHandler = (request, response, next) => {
   const email: unknown = request.body?.email;
@@ -14,7 +14,8 @@ const unavailable: express.ErrorRequestHandler = (error, _request, response, nex
   response.status(503).json({ error: error.code });
 };
 
-export function createApp(client: Client): express.Express {
+export async function createApp(client: Client): Promise<express.Express> {
+  const mailers = await ensureQueue(client);
   const app = express().use(express.json());
   app.post("/signup", requireEmail, async (request, response) => {
     const mail: Mail = { email: request.body.email, subject: "Welcome" };
@@ -23,7 +24,7 @@ export function createApp(client: Client): express.Express {
   });
   app.post("/test-mail", requireEmail, async (request, response) => {
     const written = await client.topic("mails").write({ email: request.body.email, subject: "Test" } satisfies Mail);
-    response.json(await client.queue("mailers").job(written).result<Sent>(15_000));
+    response.json(await mailers.job(written).result<Sent>(15_000));
   });
   return app.use(unavailable);
 }
