@@ -91,8 +91,10 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 		o = p.applyToJob(r.One, waits)
 	case r.List != nil:
 		response.Listed, response.Count, o.err = p.listJobs(r.List)
-		if o.err == nil && response.Count < 0 && p.end < written {
+		if ended := o.err == nil && response.Count < 0 && r.List.Whole; ended && p.end < written {
 			response.BlockedAt = new(p.jobID(p.end))
+		} else if ended && written == 0 && r.List.From < p.end && p.hasOpenTransaction() {
+			response.Count = p.end // One more step waits for open transactions.
 		}
 	case r.Change != nil:
 		response.Count, o.err = p.changeJobs(r.Change)
@@ -131,7 +133,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
-// For a purge or a whole list, written is the end of the log when the request arrived, including open transactions.
+// For a purge or the last step of a whole list, written is the end of the log when the request arrived, including open transactions.
 func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartition, written int64, err error) {
 	if err := l.catalog.checkJobsAllowed(ctx); err != nil {
 		return nil, 0, err
@@ -143,7 +145,7 @@ func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartiti
 	if err = p.refresh(); err == nil && p.queueID != r.Queue.ID {
 		err = fmt.Errorf("%w: %q was deleted", ErrUnknownQueue, r.Queue.Name)
 	}
-	waits := (r.Purge != nil || r.List != nil && r.List.Whole) && !p.queue.Settings.ReadUncommitted
+	waits := (r.Purge != nil || r.List != nil && r.List.Whole && r.List.From >= p.end) && !p.queue.Settings.ReadUncommitted
 	if p.leave(); err == nil && waits {
 		written, err = p.awaitTransactions(ctx)
 	}
@@ -178,6 +180,11 @@ func (p *ledPartition) awaitTransactions(ctx context.Context) (end int64, err er
 		return 0, p.unavailable("read", err)
 	}
 	return end, nil
+}
+
+func (p *ledPartition) hasOpenTransaction() bool {
+	offsets, err := p.offsets()
+	return err != nil || offsets.LastStable < offsets.HighWatermark
 }
 
 // keepOutcomes starts the additions to the state once the cluster has been upgraded.

@@ -14,14 +14,13 @@ import (
 // Service accepts requests about any queue on any node.
 type Service struct {
 	*Catalog
-	leader    *Leader
-	states    *statelog.Store
-	router    route.Router[controlRequest, controlResponse]
-	limiters  limiters
-	awaiting  atomic.Int64   // the calls of AwaitJob to leaders
-	urgencies sync.Map       // see ReportUrgency
-	signers   sync.Pool      // of *receiptSigner
-	cutOff    wake.Broadcast // wakes the waiting requests every cutOffCheck while the node is cut off
+	leader   *Leader
+	states   *statelog.Store
+	router   route.Router[controlRequest, controlResponse]
+	limiters limiters
+	awaiting atomic.Int64   // the calls of AwaitJob to leaders
+	signers  sync.Pool      // of *receiptSigner
+	cutOff   wake.Broadcast // wakes the waiting requests every cutOffCheck while the node is cut off
 
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc

@@ -11,22 +11,37 @@ import (
 // the leaders of earlier topics before it sends records of a later topic.
 
 // urgencyTimeout limits that question. A node that does not respond holds nothing back.
-const urgencyTimeout = 100 * time.Millisecond
+const urgencyTimeout = 200 * time.Millisecond
 
 type urgencyRequest struct {
-	Queue ID
+	Queue queueRef
 	Rank  int
 }
 
-// ReportUrgency makes hasEarlier answer the OutrankedElsewhere of other nodes, until stop is called. It must not block.
-func (s *Service) ReportUrgency(id ID, hasEarlier func(rank int) bool) (stop func()) {
-	s.urgencies.Store(id, &hasEarlier)
-	return func() { s.urgencies.CompareAndDelete(id, &hasEarlier) }
+// serveUrgency reports whether this node could send a record with a lower rank, once it has room for a request.
+func (s *Service) serveUrgency(r *urgencyRequest) bool {
+	q, err := s.lookupID(r.Queue.Name, r.Queue.ID)
+	if err != nil || s.o.PushStatus != nil && s.o.PushStatus(q.Name).Probing {
+		return false
+	}
+	for p := range s.partitionsOf(q) {
+		if p.leader.Here && q.Settings.Rank(p.topic.Name) < r.Rank && s.leader.lookup(p.Partition).hasDeliverable() {
+			return true
+		}
+	}
+	return false
 }
 
-func (s *Service) serveUrgency(r *urgencyRequest) bool {
-	hasEarlier, ok := s.urgencies.Load(r.Queue)
-	return ok && (*hasEarlier.(*func(int) bool))(r.Rank)
+// hasDeliverable is false for a partition that is nil or not loaded.
+func (p *ledPartition) hasDeliverable() bool {
+	if p == nil || !p.isLoaded() || p.enter() != nil {
+		return false
+	}
+	defer p.leave()
+	if p.state.Ready() == 0 && p.refresh() == nil {
+		p.examineInBackground(1)
+	}
+	return p.mayDeliver() && p.state.Ready() > 0
 }
 
 // OutrankedElsewhere reports whether another node has webhooks to send whose Settings.Rank is below rank.
@@ -38,7 +53,7 @@ func (s *Service) OutrankedElsewhere(ctx context.Context, q *Queue, rank int) bo
 			continue
 		}
 		asked[node] = true
-		response, err := s.router.Send(ctx, node, &controlRequest{Urgency: &urgencyRequest{q.ID, rank}}, urgencyTimeout)
+		response, err := s.router.Send(ctx, node, &controlRequest{Urgency: &urgencyRequest{refOf(q), rank}}, urgencyTimeout)
 		if err == nil && response.Ready {
 			return true
 		}

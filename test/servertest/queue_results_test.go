@@ -167,11 +167,14 @@ func TestPushPriorityInACluster(t *testing.T) {
 	e.await(1)
 	pushBacklog(t, n, 30)
 	pushAwait(t, n, "the backlog", func(q pushQueue) bool { return q.Waiting+q.Locked == 40 })
-	close(proceed)
-	// The last urgent request can be overtaken once it has started.
-	if first := slices.IndexFunc(e.await(40), func(r pushed) bool { return r.body != "urgent" }); first < 9 {
+	for range 9 {
+		proceed <- struct{}{}
+	}
+	// The last urgent request holds nothing back once it has started.
+	if first := slices.IndexFunc(e.await(11), func(r pushed) bool { return r.body != "urgent" }); first < 9 {
 		t.Errorf("request %d is not urgent", first)
 	}
+	close(proceed)
 }
 
 func TestJobControlsAwaitTheUpgrade(t *testing.T) {

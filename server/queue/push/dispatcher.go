@@ -28,6 +28,8 @@ const (
 	acceptDelay = 5 * time.Millisecond
 	// outrankedPoll is how often a dispatcher asks whether other nodes have sent their more urgent records.
 	outrankedPoll = 10 * time.Millisecond
+	// urgencyShare limits those questions to about this part of a dispatcher's time, however distant the nodes are.
+	urgencyShare = 10
 	// lockMargin is how much longer than the timeout of its request a record is locked.
 	lockMargin = 30 * time.Second
 )
@@ -77,8 +79,10 @@ type dispatcher struct {
 	partitions      partitions
 	warned          time.Time // real time
 	load            load
-	outranked       bool // another node has more urgent records
-	expands         bool // the last record was large once decoded
+	outranked       bool      // another node has more urgent records
+	clearRank       int       // no other node had records below this rank, which is trusted until clearUntil
+	clearUntil      time.Time // real time
+	expands         bool      // the last record was large once decoded
 	senders         int
 	acks            map[*partition][]queue.Ack
 	acksDue         time.Time // real time
@@ -113,7 +117,6 @@ func (d *dispatcher) run(running, requests context.Context) {
 	requests, cancel := context.WithCancel(requests)
 	defer cancel()
 	defer d.drain(requests)
-	defer d.s.o.Queues.ReportUrgency(d.queue.ID, func(rank int) bool { return !d.status.Load().Probing && d.partitions.hasEarlier(rank) })()
 	timer := time.NewTimer(pollInterval)
 	defer timer.Stop()
 	for running.Err() == nil {
@@ -252,9 +255,6 @@ func (d *dispatcher) room() load {
 // dispatch starts requests until it has no room or no partition has records.
 func (d *dispatcher) dispatch(running, requests context.Context) {
 	d.outranked = false
-	if d.partitions.ranked {
-		defer d.partitions.endTurn()
-	}
 	for room := d.room(); room.requests > 0 && room.bytes > 0 && running.Err() == nil; room = d.room() {
 		if d.breaker.Open() {
 			room.requests = 1
@@ -267,7 +267,7 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 		if p == nil {
 			return
 		}
-		d.outranked = p.rank > 0 && d.s.o.Queues.OutrankedElsewhere(running, d.queue, p.rank)
+		d.outranked = p.rank > 0 && d.outrankedElsewhere(running, p.rank)
 		if d.outranked {
 			d.partitions.markReady(p)
 			return
@@ -277,6 +277,18 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 			return
 		}
 	}
+}
+
+func (d *dispatcher) outrankedElsewhere(ctx context.Context, rank int) bool {
+	began := time.Now()
+	if rank <= d.clearRank && began.Before(d.clearUntil) {
+		return false
+	}
+	if d.s.o.Queues.OutrankedElsewhere(ctx, d.queue, rank) {
+		return true
+	}
+	d.clearRank, d.clearUntil = rank, time.Now().Add(urgencyShare*min(time.Since(began), pollInterval))
+	return false
 }
 
 // search sends a record that has had no attempt, if the open breaker allows that.

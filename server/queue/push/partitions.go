@@ -29,16 +29,15 @@ type partition struct {
 }
 
 // partitions are the partitions of a queue that this node leads. Those that may have records take
-// turns within their rank. Only markReady and hasEarlier may be called outside the dispatcher's goroutine.
+// turns within their rank. Only markReady may be called outside the dispatcher's goroutine.
 type partitions struct {
 	all    map[queue.Partition]*partition
 	failed []*partition
 	ranked bool
 	wake   func()
 
-	mu      sync.Mutex
-	serving *partition // from next until endTurn
-	ready   []*partition
+	mu    sync.Mutex
+	ready []*partition
 }
 
 // set replaces the partitions.
@@ -59,12 +58,12 @@ func (ps *partitions) set(led []queue.Partition, settings *queue.Settings, topic
 			p.stopWatching()
 		}
 	}
-	ps.all, ps.ranked = next, settings.ByPriority
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
 	for _, p := range next {
 		p.rank = settings.Rank(p.topic)
 	}
+	ps.all, ps.ranked = next, settings.ByPriority
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
 	ps.ready = slices.DeleteFunc(ps.ready, func(p *partition) bool { return p.removed })
 }
 
@@ -108,24 +107,10 @@ func (ps *partitions) next() (p *partition, waiting int) {
 	for len(ps.ready) > 0 {
 		p, ps.ready = ps.ready[0], ps.ready[1:]
 		if p.queued = false; !p.removed && p.retryAt.IsZero() {
-			ps.serving = p
 			return p, sort.Search(len(ps.ready), func(i int) bool { return ps.ready[i].rank > p.rank }) + 1
 		}
 	}
 	return nil, 0
-}
-
-func (ps *partitions) endTurn() {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	ps.serving = nil
-}
-
-// hasEarlier reports whether a partition with a lower rank may have records.
-func (ps *partitions) hasEarlier(rank int) bool {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return ps.serving != nil && ps.serving.rank < rank || slices.ContainsFunc(ps.ready, func(p *partition) bool { return p.rank < rank })
 }
 
 // allReady returns the partitions that may have records, without using their turns.

@@ -37,3 +37,11 @@
     python:
       - test_asyncio.test_client_works_in_any_event_loop_and_keeps_nothing_of_it[1]
       - test_asyncio.test_client_works_in_any_event_loop_and_keeps_nothing_of_it[4]
+
+- reason: A worker's renew also takes the progress of its job.
+  private: true
+  failure: not enough arguments in call to w.renew
+  tests:
+    go:
+      - TestWorkerKeepsItsLockIfARenewalHangs
+      - TestWorkerRenewsUntilTheLockIsLost
