@@ -151,6 +151,7 @@ func TestPushPriorityInACluster(t *testing.T) {
 	long.Only(t)
 	parallel(t)
 	e, proceed := newPushEndpoint(t).listen(), make(chan struct{})
+	defer close(proceed)
 	e.handle(func(_ http.ResponseWriter, _ *http.Request, body string) {
 		if body == "urgent" {
 			<-proceed
@@ -161,20 +162,26 @@ func TestPushPriorityInACluster(t *testing.T) {
 	create(t, n, `{"name":"t","partitions":3,"replication_factor":3}`)
 	call(t, n, "PUT /v1/queues/q", fmt.Sprintf(`{"topics":["urgent","t"],"priority":"topics","push":{"url":"http://%s/","concurrency":1}}`, e.addr),
 		jsonType).want(t, http.StatusCreated)
+	// A node that is still loading a partition has already asked the other nodes, so each node sends a record first.
+	const first = 3
+	for p := range first {
+		produce(t, n, fmt.Sprint("t?partition=", p), "first")
+	}
+	e.await(first)
+	pushAwait(t, n, "the first records", func(q pushQueue) bool { return q.Waiting+q.Locked == 0 })
 	for range 10 {
 		produce(t, n, "urgent?partition=0", "urgent")
 	}
-	e.await(1)
+	e.await(first + 1)
 	pushBacklog(t, n, 30)
 	pushAwait(t, n, "the backlog", func(q pushQueue) bool { return q.Waiting+q.Locked == 40 })
 	for range 9 {
 		proceed <- struct{}{}
 	}
 	// The last urgent request holds nothing back once it has started.
-	if first := slices.IndexFunc(e.await(11), func(r pushed) bool { return r.body != "urgent" }); first < 9 {
-		t.Errorf("request %d is not urgent", first)
+	if i := slices.IndexFunc(e.await(first + 11)[first:], func(r pushed) bool { return r.body != "urgent" }); i < 9 {
+		t.Errorf("request %d is not urgent", i)
 	}
-	close(proceed)
 }
 
 func TestJobControlsAwaitTheUpgrade(t *testing.T) {

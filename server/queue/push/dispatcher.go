@@ -265,6 +265,7 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 		}
 		p, waiting := d.partitions.next()
 		if p == nil {
+			d.clearUntil = time.Time{} // the next record may be younger than an urgent record on another node
 			return
 		}
 		d.outranked = p.rank > 0 && d.outrankedElsewhere(running, p.rank)
