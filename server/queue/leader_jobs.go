@@ -89,12 +89,12 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 	switch {
 	case r.One != nil:
 		o = p.applyToJob(r.One, waits)
+	case r.List != nil && p.end < r.List.Written:
+		response.BlockedAt = new(p.jobID(p.end))
 	case r.List != nil:
 		response.Listed, response.Count, o.err = p.listJobs(r.List)
-		if ended := o.err == nil && response.Count < 0 && r.List.Whole; ended && p.end < written {
-			response.BlockedAt = new(p.jobID(p.end))
-		} else if ended && written == 0 && r.List.From < p.end && p.hasOpenTransaction() {
-			response.Count = p.end // One more step waits for open transactions.
+		if o.err == nil && response.Count < 0 && r.List.Whole && r.List.Written == 0 && p.end < p.written {
+			response.Count, response.Written = max(p.end, r.List.From), p.written // The next step waits for open transactions.
 		}
 	case r.Change != nil:
 		response.Count, o.err = p.changeJobs(r.Change)
@@ -133,7 +133,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64, waits bool)
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
-// For a purge or the last step of a whole list, written is the end of the log when the request arrived, including open transactions.
+// For a purge, written is the end of the log when the request arrived, including open transactions.
 func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartition, written int64, err error) {
 	if err := l.catalog.checkJobsAllowed(ctx); err != nil {
 		return nil, 0, err
@@ -145,9 +145,14 @@ func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartiti
 	if err = p.refresh(); err == nil && p.queueID != r.Queue.ID {
 		err = fmt.Errorf("%w: %q was deleted", ErrUnknownQueue, r.Queue.Name)
 	}
-	waits := (r.Purge != nil || r.List != nil && r.List.Whole && r.List.From >= p.end) && !p.queue.Settings.ReadUncommitted
+	if r.Purge != nil {
+		written = p.written
+	} else if r.List != nil {
+		written = r.List.Written
+	}
+	waits := p.end < written
 	if p.leave(); err == nil && waits {
-		written, err = p.awaitTransactions(ctx)
+		err = p.awaitTransactions(ctx, written)
 	}
 	if err == nil && !p.recentlyConfirmed() {
 		err = p.confirmLeadership(ctx)
@@ -168,23 +173,18 @@ func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartiti
 	return p, written, nil
 }
 
-// awaitTransactions returns the end of the log, once the transactions before it have ended or transactionWait is over.
-func (p *ledPartition) awaitTransactions(ctx context.Context) (end int64, err error) {
+// awaitTransactions returns once the transactions before end have ended, or transactionWait is over.
+func (p *ledPartition) awaitTransactions(ctx context.Context, end int64) error {
 	ctx, cancel := context.WithTimeout(ctx, transactionWait)
 	defer cancel()
 	offsets, err := p.offsets()
-	for end = offsets.HighWatermark; err == nil && offsets.LastStable < end && retry.Sleep(ctx, transactionPoll); {
+	for err == nil && offsets.LastStable < end && retry.Sleep(ctx, transactionPoll) {
 		offsets, err = p.offsets()
 	}
 	if err != nil {
-		return 0, p.unavailable("read", err)
+		return p.unavailable("read", err)
 	}
-	return end, nil
-}
-
-func (p *ledPartition) hasOpenTransaction() bool {
-	offsets, err := p.offsets()
-	return err != nil || offsets.LastStable < offsets.HighWatermark
+	return nil
 }
 
 // keepOutcomes starts the additions to the state once the cluster has been upgraded.

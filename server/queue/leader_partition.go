@@ -68,6 +68,7 @@ type ledPartition struct {
 
 	logStart    int64 // as last seen
 	end         int64 // of the readable log, as last seen
+	written     int64 // the same end, including open transactions
 	cache       batchCache
 	background  bool  // see examineInBackground
 	examineErr  error // why the log could not be examined; returned until examineNext

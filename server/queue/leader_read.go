@@ -75,7 +75,7 @@ func (p *ledPartition) refresh() error {
 }
 
 func (p *ledPartition) noteOffsets(offsets partition.Offsets) {
-	p.logStart = offsets.LogStart
+	p.logStart, p.written = offsets.LogStart, offsets.HighWatermark
 	if p.end = offsets.LastStable; p.queue.Settings.ReadUncommitted {
 		p.end = offsets.HighWatermark
 	}

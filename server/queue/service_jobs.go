@@ -62,8 +62,10 @@ type jobResponse struct {
 	Failure   string         `json:",omitempty"` // of an erasure, or of a Change that has changed Count jobs
 	// These belong to Job.
 	Result, ResultError string `json:",omitempty"`
-	// BlockedAt is where an open transaction has stopped a purge.
+	// BlockedAt is where an open transaction has stopped a purge or a whole list.
 	BlockedAt *JobID `json:",omitempty"`
+	// Written is the listRequest.Written of the next steps, if a whole list has reached an open transaction.
+	Written int64 `json:",omitempty"`
 }
 
 func (c *Catalog) checkJobsAllowed(ctx context.Context) error {

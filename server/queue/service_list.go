@@ -19,7 +19,8 @@ type listRequest struct {
 	Selection delivery.Selection
 	From      int64
 	Limit     int
-	Whole     bool `json:",omitempty"` // jobs behind an open transaction must not be omitted
+	Whole     bool  `json:",omitempty"` // jobs behind an open transaction must not be omitted
+	Written   int64 `json:",omitempty"` // the transactions before this offset must end first
 }
 
 type changeRequest struct {
@@ -85,7 +86,7 @@ func (s *Service) yieldJobs(ctx context.Context, reader *deadReader, p *placedPa
 		if searched >= 0 && !yield(DeadJob{Position: at(searched)}, nil) {
 			return false
 		}
-		request.From = response.Count
+		request.From, request.Written = response.Count, max(request.Written, response.Written)
 	}
 	return true
 }

@@ -32,9 +32,10 @@ func (s *Service) serveUrgency(r *urgencyRequest) bool {
 	return false
 }
 
-// hasDeliverable is false for a partition that is nil or not loaded.
+// hasDeliverable is false for a partition that is nil or not loaded, and for a partition that no dispatcher watches.
+// A dispatcher stops watching a partition while it cannot acquire records there, and when it ends.
 func (p *ledPartition) hasDeliverable() bool {
-	if p == nil || !p.isLoaded() || p.enter() != nil {
+	if p == nil || !p.isLoaded() || !p.l.watchers.has(p.id) || p.enter() != nil {
 		return false
 	}
 	defer p.leave()
@@ -44,8 +45,9 @@ func (p *ledPartition) hasDeliverable() bool {
 	return p.mayDeliver() && p.state.Ready() > 0
 }
 
-// OutrankedElsewhere reports whether another node has webhooks to send whose Settings.Rank is below rank.
-func (s *Service) OutrankedElsewhere(ctx context.Context, q *Queue, rank int) bool {
+// OutrankedElsewhere reports whether another node has webhooks to send whose Settings.Rank is below rank,
+// and whether a node has failed to respond.
+func (s *Service) OutrankedElsewhere(ctx context.Context, q *Queue, rank int) (outranked, failed bool) {
 	asked := map[server.NodeID]bool{0: true, s.o.Node: true}
 	for p := range s.partitionsOf(q) {
 		node := p.leader.Node
@@ -55,8 +57,9 @@ func (s *Service) OutrankedElsewhere(ctx context.Context, q *Queue, rank int) bo
 		asked[node] = true
 		response, err := s.router.Send(ctx, node, &controlRequest{Urgency: &urgencyRequest{refOf(q), rank}}, urgencyTimeout)
 		if err == nil && response.Ready {
-			return true
+			return true, failed
 		}
+		failed = failed || err != nil
 	}
-	return false
+	return false, failed
 }

@@ -82,6 +82,7 @@ type dispatcher struct {
 	outranked       bool      // another node has more urgent records
 	clearRank       int       // no other node had records below this rank, which is trusted until clearUntil
 	clearUntil      time.Time // real time
+	askFailed       bool      // a node did not respond, so asking for each record would be slow
 	expands         bool      // the last record was large once decoded
 	senders         int
 	acks            map[*partition][]queue.Ack
@@ -265,7 +266,9 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 		}
 		p, waiting := d.partitions.next()
 		if p == nil {
-			d.clearUntil = time.Time{} // the next record may be younger than an urgent record on another node
+			if !d.askFailed { // The next record may be younger than an urgent record on another node.
+				d.clearUntil = time.Time{}
+			}
 			return
 		}
 		d.outranked = p.rank > 0 && d.outrankedElsewhere(running, p.rank)
@@ -285,9 +288,11 @@ func (d *dispatcher) outrankedElsewhere(ctx context.Context, rank int) bool {
 	if rank <= d.clearRank && began.Before(d.clearUntil) {
 		return false
 	}
-	if d.s.o.Queues.OutrankedElsewhere(ctx, d.queue, rank) {
+	outranked, failed := d.s.o.Queues.OutrankedElsewhere(ctx, d.queue, rank)
+	if outranked {
 		return true
 	}
+	d.askFailed = failed
 	d.clearRank, d.clearUntil = rank, time.Now().Add(urgencyShare*min(time.Since(began), pollInterval))
 	return false
 }
