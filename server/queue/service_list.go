@@ -83,7 +83,7 @@ func (s *Service) yieldJobs(ctx context.Context, reader *deadReader, p *placedPa
 		if response.Count < 0 {
 			searched = server.MaxOffset
 		}
-		if searched >= 0 && !yield(DeadJob{Position: at(searched)}, nil) {
+		if searched >= request.From && !yield(DeadJob{Position: at(searched)}, nil) {
 			return false
 		}
 		request.From, request.Written = response.Count, max(request.Written, response.Written)
