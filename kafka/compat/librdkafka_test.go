@@ -67,16 +67,21 @@ func runLibrdkafka(t *testing.T, dir string, nodes int, protocol string, hows []
 	t.Helper()
 	// Its tests of groups expect that members which start together join together.
 	addr := startWith(t, nodes, 4, 500*time.Millisecond)
-	conf := filepath.Join(t.TempDir(), "test.conf")
-	if err := os.WriteFile(conf, []byte("bootstrap.servers="+addr+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
 	for _, lt := range librdkafkaTests(t) {
 		if !slices.Contains(hows, lt.how) {
 			continue
 		}
 		t.Run(lt.number+" "+lt.name, func(t *testing.T) {
 			t.Parallel()
+			settings := "bootstrap.servers=" + addr + "\n"
+			if lt.number == "0059" {
+				// This test allows ten seconds for ten seeks, and by default the client itself can pause for a second after each seek.
+				settings += "fetch.queue.backoff.ms=10\n"
+			}
+			conf := filepath.Join(t.TempDir(), "test.conf")
+			if err := os.WriteFile(conf, []byte(settings), 0o644); err != nil {
+				t.Fatal(err)
+			}
 			out, err := command{dir: dir, limit: 5 * time.Minute, env: []string{
 				"RDKAFKA_TEST_CONF=" + conf, "TESTS=" + lt.number, "TEST_KAFKA_VERSION=4.2.0", "TEST_CONSUMER_GROUP_PROTOCOL=" + protocol,
 				"LD_LIBRARY_PATH=../src:../src-cpp",
