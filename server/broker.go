@@ -125,13 +125,22 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 	b.replicas.Applied(index, events)
 }
 
+// Attach gives the broker its metadata and its logs, and returns Local. Other nodes send requests to a node that
+// is still starting, so a node that serves them before Start must get its handler here.
+func (b *Broker) Attach(m Metadata, store *plog.Store) *Local {
+	b.meta.Open(m)
+	b.store = store
+	b.replicas.UseStore(store)
+	return b.local
+}
+
 // Start waits until the metadata has caught up, registers this process, and begins to serve. The
 // registration gives every partition that the node led a new epoch, so that no append continues
 // the unsynced tail of the previous process.
 func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error {
-	b.meta.Open(m)
-	b.store = store
-	b.replicas.UseStore(store)
+	if b.store == nil {
+		b.Attach(m, store)
+	}
 	select {
 	case <-m.Ready():
 	case <-ctx.Done():

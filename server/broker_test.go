@@ -160,3 +160,19 @@ func plain(value string) partition.RecordAppend {
 		Value: []byte(value), Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
 	}
 }
+
+func TestAttachedBrokerRespondsToPeersBeforeItStarts(t *testing.T) {
+	started := newBroker(t, nil)
+	b := New(started.o)
+	defer b.cancel()
+	local := b.Attach(&soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}, started.store)
+	if got, want := local.Load().Free, started.Local().Load().Free; got != want || got == 0 {
+		t.Errorf("%d bytes are free, want %d", got, want)
+	}
+	if use := local.DiskUse(); use.LogBytes != 0 {
+		t.Errorf("the disk use is %+v", use)
+	}
+	if moving := local.Moving(t.Context(), 1); moving != 0 {
+		t.Errorf("%d bytes are moving", moving)
+	}
+}

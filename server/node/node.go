@@ -359,7 +359,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.services = []service{n.objects.backup, n.mirrors, n.schedules}
 	n.clock.Learn(ctx, n.clockPeers(), n.log) // before the node leads or serves anything
-	n.keepClusterTime(n.peers.run(n.broker.Local(), n.peerServices()))
+	n.keepClusterTime(n.peers.run(n.broker.Attach(n.raft, n.store), n.peerServices()))
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

@@ -489,6 +489,7 @@
     - "server/queue: Service.ChangeJobs: new exported name"
     - "server/queue: Service.Jobs: new exported name"
     - "server/queue: Service.OutrankedElsewhere: new exported name"
+    - "server: Broker.Attach: new exported name"
     - "server/queue: Settings.ByPriority: new exported name"
     - "server/queue: Settings.LatestPerKey: new exported name"
     - "server/queue: Settings.Rank: new exported name"
