@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -158,6 +159,11 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 		return nil, err
 	}
 	_, current, err := l.leadershipOf(id)
+	if errors.Is(err, server.ErrUnknownTopic) { // A node that is starting or lags may not know the topic yet.
+		if _, err = l.catalog.Latest(ctx, id.Queue); err == nil {
+			_, current, err = l.leadershipOf(id)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -70,6 +70,12 @@ func fitsResponse(value string) bool {
 func (p *ledPartition) findResult(ctx context.Context, lookup *resultLookup) (best result.Result, found bool, _ error) {
 	cluster, broker := p.l.o.Cluster, p.l.catalog.broker
 	t, err := cluster.Topic(ResultTopic(p.id.Queue))
+	if err != nil { // This node may not know the topic yet.
+		if _, err := p.l.catalog.Latest(ctx, p.id.Queue); err != nil {
+			return best, false, err
+		}
+		t, err = cluster.Topic(ResultTopic(p.id.Queue))
+	}
 	if err != nil || !hasResults(t) || broker == nil {
 		return best, false, nil
 	}

@@ -1,11 +1,14 @@
 package servertest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -216,5 +219,43 @@ func TestJobIsKnownBeforeItIsReplicated(t *testing.T) {
 	for offset := range 30 {
 		call(t, n, "POST /v1/topics/jobs/records?acks=leader", "job").want(t, http.StatusCreated)
 		call(t, n, fmt.Sprint("GET ", workJobs, "0/", offset), "").want(t, http.StatusOK)
+	}
+}
+
+// A starting node serves other nodes before it knows the topics.
+func TestJobIsKnownWhileItsLeaderStarts(t *testing.T) {
+	long.Only(t)
+	parallel(t)
+	c := StartCluster(t, 3)
+	create(t, c.Nodes[0], `{"name":"jobs","partitions":1,"replication_factor":1}`)
+	call(t, c.Nodes[0], "PUT /v1/queues/work", `{"topics":["jobs"]}`, jsonType).want(t, http.StatusCreated)
+	produce(t, c.Nodes[0], "jobs", "job")
+	id := partitions(t, c.Nodes[0], "jobs")[0].Leader
+	leader, url := c.Nodes[id-1], c.Nodes[id%3].URL+workJobs+"0/0"
+	ctx, cancel := context.WithCancel(t.Context())
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer cancel()
+	for range 16 {
+		readers.Go(func() {
+			for ctx.Err() == nil {
+				request, _ := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+				response, err := http.DefaultClient.Do(request)
+				if err != nil {
+					continue
+				}
+				body, _ := io.ReadAll(response.Body)
+				_ = response.Body.Close()
+				if response.StatusCode/100 == 4 {
+					t.Errorf("%s: %s", response.Status, body)
+					return
+				}
+			}
+		})
+	}
+	for range 3 {
+		leader.Kill()
+		leader.Restart()
+		call(t, leader, "GET "+workJobs+"0/0", "").want(t, http.StatusOK)
 	}
 }

@@ -78,7 +78,7 @@ func (q *Queues) ReadOnly() (draining bool, reason error) {
 func (q *Queues) Sync(ctx context.Context) error { return q.meta.AwaitCommitted(ctx) }
 
 // AwaitTopics waits until the cache of topics reflects every change that this node has applied.
-func (q *Queues) AwaitTopics(ctx context.Context) error { return q.meta.AwaitApplied(ctx) }
+func (q *Queues) AwaitTopics(ctx context.Context) error { return q.meta.AwaitLoaded(ctx) }
 
 // Allowed reports whether every node supports queues. It waits briefly in a cluster that has just started.
 func (q *Queues) Allowed(ctx context.Context) bool {

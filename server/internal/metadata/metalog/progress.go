@@ -55,6 +55,12 @@ func (l *Log) AppliedIndex() uint64 { return l.applied.Load() }
 // AwaitApplied waits until the cache reflects every change that this node has applied.
 func (l *Log) AwaitApplied(ctx context.Context) error { return l.awaitCache(ctx, l.applied.Load()) }
 
+// AwaitLoaded is AwaitApplied, but also waits while a starting node has not filled its cache. Such a node may have
+// applied no change, because it has loaded its metadata from disk. Its registration is its first change.
+func (l *Log) AwaitLoaded(ctx context.Context) error {
+	return l.awaitCache(ctx, max(l.applied.Load(), 1))
+}
+
 // AwaitCondition waits until cond holds or ctx is done. It calls cond after every change.
 func (l *Log) AwaitCondition(ctx context.Context, cond func() bool) error {
 	for {
