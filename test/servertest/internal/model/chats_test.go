@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,18 @@ const (
 type chatModel struct {
 	mu  sync.Mutex
 	all []*chat
+}
+
+// mayLack reports whether a cluster may have erased a record of a log. A copy that ends with a ttl expires the key, even if the original continues.
+func (m *chatModel) mayLack(record copiedRecord, log []copiedRecord) bool {
+	for _, c := range m.all {
+		if c.key == record.Key && slices.ContainsFunc(c.records, func(r *chatRecord) bool { return r.value == record.Value && r.optional }) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(log, func(later copiedRecord) bool {
+		return later.Key == record.Key && later.Offset >= record.Offset && strings.Contains(later.rest, "chronik-expires-at")
+	})
 }
 
 // chat is what the responses so far say about a key.

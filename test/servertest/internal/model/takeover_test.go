@@ -119,6 +119,9 @@ func (s *standby) verifyCopy() {
 func (r *run) difference(p partitionID, original, copied *logs, from, to int64) string {
 	only := func(l, other *logs) []copiedRecord {
 		records := without(l.between(p, from, to), other.between(p, from, to))
+		if p.topic == chats { // Each cluster removes erased records on its own, and a read of the partition returns them until then.
+			return slices.DeleteFunc(records, func(c copiedRecord) bool { return r.chats.mayLack(c, l.records[p]) })
+		}
 		if p.topic != table && p.topic != leases {
 			return records
 		}
