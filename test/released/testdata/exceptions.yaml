@@ -490,6 +490,7 @@
     - "server/queue: Service.Jobs: new exported name"
     - "server/queue: Service.OutrankedElsewhere: new exported name"
     - "server: Broker.Attach: new exported name"
+    - "server/internal/metadata/metalog: Log.AwaitLoaded: new exported name"
     - "server/queue: Settings.ByPriority: new exported name"
     - "server/queue: Settings.LatestPerKey: new exported name"
     - "server/queue: Settings.Rank: new exported name"
