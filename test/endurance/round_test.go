@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -16,7 +17,8 @@ import (
 type cluster struct {
 	*client
 	t     testing.TB
-	dir   string // the data directory of node 1
+	dir   string             // the data directory of node 1
+	local []*servertest.Node // the nodes, if they run in this process
 	kill  func(node int)
 	start func(node int) error
 }

@@ -52,6 +52,7 @@ func TestScaledLimits(t *testing.T) {
 	}
 	delete(u, restart) // it depends on the machine's load, so only the long form checks it
 	c.checkLevel(u, map[string]int{heap: 6, goroutines: 30, openFiles: 30, files: 50, tables: 4})
+	c.checkPeerConnections()
 }
 
 func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*servertest.Node) {
@@ -78,6 +79,7 @@ func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*serve
 		security.UserSpec{Name: adminUser, Password: adminPassword, Roles: []string{auth.AdminRole}})
 	c.must(err)
 	c.client = newClient(t, nodes[0].URL, nodes[0].Kafka)
+	c.local = nodes
 	c.kill = func(id int) { nodes[id-1].Kill() }
 	c.start = func(id int) error { return nodes[id-1].Start(t.Context()) }
 	return c, nodes

@@ -30,8 +30,12 @@ func (c *cluster) measure(u usage, restartTime time.Duration) {
 	c.t.Helper()
 	c.http.CloseIdleConnections()
 	now := map[string]int{
-		heap: c.metric("go_gc_heap_live_bytes") >> 20, goroutines: c.metric("go_goroutines"),
-		openFiles: c.metric("process_open_fds"), restart: int(restartTime.Milliseconds()), topics: c.metric("chronik_topics"),
+		heap: c.metric("go_gc_heap_live_bytes") >> 20, restart: int(restartTime.Milliseconds()), topics: c.metric("chronik_topics"),
+	}
+	if c.local != nil {
+		now[goroutines], now[openFiles] = c.usageWithoutPeers()
+	} else {
+		now[goroutines], now[openFiles] = c.metric("go_goroutines"), c.metric("process_open_fds")
 	}
 	c.must(filepath.Walk(c.dir, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.IsDir() {
