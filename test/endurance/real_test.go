@@ -69,7 +69,7 @@ func startProcesses(t testing.TB, memoryLimit string) (*cluster, *chaos.Cluster)
 	if out, err := create.CombinedOutput(); err != nil {
 		t.Fatalf("create a user: %v\n%s", err, out)
 	}
-	c.client, c.dir = newClient(t, first.URL, nodes.KafkaAddrs()[0]), first.Dir
+	c.client, c.dirs = newClient(t, first.URL, nodes.KafkaAddrs()[0]), []string{first.Dir}
 	c.padding = strings.Repeat("x", 960)
 	c.kill = func(id int) { nodes.Kill(nodes.Members[id-1]) }
 	c.start = func(id int) error { return nodes.StartNode(t.Context(), nodes.Members[id-1]) }

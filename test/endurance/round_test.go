@@ -17,7 +17,7 @@ import (
 type cluster struct {
 	*client
 	t     testing.TB
-	dir   string             // the data directory of node 1
+	dirs  []string           // the data directories of the nodes in the process of node 1, which comes first
 	local []*servertest.Node // the nodes, if they run in this process
 	kill  func(node int)
 	start func(node int) error

@@ -56,7 +56,7 @@ func TestScaledLimits(t *testing.T) {
 }
 
 func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*servertest.Node) {
-	c, began := &cluster{t: t}, time.Now()
+	c, began := &cluster{t: t, dirs: make([]string, 3)}, time.Now()
 	tuning := node.Tuning{
 		TransactionRequests: scaledWindow, AdminRequests: 5, Tokens: 8, IdempotencyBytes: 8 << 10, QueueMemoryBytes: 256 << 10,
 		Monotonic: func() time.Duration { return time.Since(began) + skipped() },
@@ -71,9 +71,7 @@ func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*serve
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.ClientStateBytes, cfg.TailCacheBytes, cfg.MaxOpenFiles, cfg.LogLevel = 64<<10, 1<<20, 32, "error"
 			cfg.Kafka = kafkaAddrs[cfg.NodeID-1]
-			if cfg.NodeID == 1 {
-				c.dir = cfg.DataDir
-			}
+			c.dirs[cfg.NodeID-1] = cfg.DataDir
 		})).Nodes
 	_, err = nodes[0].Node().Security().CreateUser(t.Context(), &auth.Identity{Principal: auth.RootPrincipal},
 		security.UserSpec{Name: adminUser, Password: adminPassword, Roles: []string{auth.AdminRole}})

@@ -25,35 +25,48 @@ const (
 // usage holds one value per round for each resource.
 type usage map[string][]int
 
-// measure adds the current usage of node 1.
+// measure adds the current usage of node 1. If the nodes share this process, they also share its heap, goroutines and open files.
 func (c *cluster) measure(u usage, restartTime time.Duration) {
 	c.t.Helper()
 	c.http.CloseIdleConnections()
 	now := map[string]int{
 		heap: c.metric("go_gc_heap_live_bytes") >> 20, restart: int(restartTime.Milliseconds()), topics: c.metric("chronik_topics"),
 	}
-	if c.local != nil {
-		now[goroutines], now[openFiles] = c.usageWithoutPeers()
-	} else {
+	if c.local == nil {
 		now[goroutines], now[openFiles] = c.metric("go_goroutines"), c.metric("process_open_fds")
+	} else {
+		now[goroutines], now[openFiles] = c.usageWithoutPeers()
 	}
-	c.must(filepath.Walk(c.dir, func(name string, info fs.FileInfo, err error) error {
-		if err != nil || info.IsDir() {
-			return nil // the node deletes files meanwhile
+	for i, dir := range c.dirs {
+		counts := c.countFiles(dir)
+		now[openFiles] -= counts.tables // Their number follows their size, which has its own check.
+		if i == 0 {
+			now[files], now[tables] = counts.others, counts.tableBytes>>20
 		}
-		if strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".vlog") {
-			now[tables] += int(info.Size())
-			now[openFiles]-- // their number follows their size, which has its own check
-			return nil
-		}
-		now[files]++
-		return nil
-	}))
-	now[tables] >>= 20
+	}
 	for name, value := range now {
 		u[name] = append(u[name], value)
 	}
 	c.t.Log(now)
+}
+
+// fileCounts describes a data directory.
+type fileCounts struct{ tables, tableBytes, others int }
+
+func (c *cluster) countFiles(dir string) (counts fileCounts) {
+	c.t.Helper()
+	c.must(filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
+		switch {
+		case err != nil || info.IsDir(): // The node deletes files meanwhile.
+		case strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".vlog"):
+			counts.tables++
+			counts.tableBytes += int(info.Size())
+		default:
+			counts.others++
+		}
+		return nil
+	}))
+	return counts
 }
 
 func (c *cluster) metric(name string) int {
