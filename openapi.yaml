@@ -79,6 +79,10 @@ tags:
     description: Read, search and stream records.
   - name: keys
     description: Use a compacted topic as a key-value store.
+  - name: streams
+    description: >-
+      Append to and follow streams with the Durable Streams protocol, draft 1.0, except for forks and subscriptions. A stream
+      is a key of the topic. These operations ignore unknown query parameters.
   - name: groups
     description: Consume records as a group and manage committed offsets. A group can have both HTTP and Kafka members.
   - name: queues
@@ -2020,6 +2024,264 @@ paths:
         '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/streams/{name}:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - name: name
+        in: path
+        required: true
+        description: The stream's name, which is the key of its records. It is 1 to 1,024 bytes of UTF-8, and may contain `/` or `%2F`.
+        schema: {type: string, minLength: 1}
+        example: chat-1
+    put:
+      operationId: createStream
+      tags: [streams]
+      summary: Create a stream
+      description: >-
+        `Content-Type` sets the stream's type, by default `application/octet-stream`. If the topic does not exist and the
+        node allows automatic creation, it is created with unlimited retention. Records that the key already has become
+        the stream's first messages. A fork gets 501.
+      parameters:
+        - name: Stream-TTL
+          in: header
+          description: Erase the stream once it has had no read or write for this many seconds.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Stream-Expires-At
+          in: header
+          description: Erase the stream at this time, in RFC 3339 format. Conflicts with `Stream-TTL`.
+          schema: {type: string}
+        - name: Stream-Closed
+          in: header
+          description: With `true`, the body is the whole stream.
+          schema: {type: string}
+      requestBody:
+        description: The first messages, as in an append.
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+          '*/*':
+            schema: {}
+      responses:
+        '200':
+          description: The stream already exists with the same type, expiry and closed state. The body was not stored.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
+        '201':
+          description: The stream was created.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '501': {$ref: '#/components/responses/Problem501'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    post:
+      operationId: appendToStream
+      tags: [streams]
+      summary: Append to a stream, or close it
+      description: >-
+        Stores all of the body or nothing. In an `application/json` stream, each element of an array is a message, and so
+        is any other value. The node waits through a failover, and never stores one request twice.
+      parameters:
+        - name: Stream-Closed
+          in: header
+          description: With `true`, the stream is closed after the body, which may then be empty.
+          schema: {type: string}
+        - name: Stream-Seq
+          in: header
+          description: Must sort after the stream's previous `Stream-Seq`, byte by byte.
+          schema: {type: string, maxLength: 255}
+        - name: Producer-Id
+          in: header
+          description: Names a producer, whose retries are then stored once. Requires `Producer-Epoch` and `Producer-Seq`.
+          schema: {type: string, maxLength: 255}
+        - name: Producer-Epoch
+          in: header
+          description: A higher epoch starts a new sequence, and rejects the requests of lower epochs.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Producer-Seq
+          in: header
+          description: The number of the producer's request to this stream, from 0 in each epoch.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Idempotency-Key
+          in: header
+          description: Makes an append without a producer safe to retry. Reusing a key for another append returns 422.
+          schema: {type: string, maxLength: 255}
+      requestBody:
+        description: The messages. `Content-Type` must be the stream's type.
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+          '*/*':
+            schema: {}
+      responses:
+        '200':
+          description: A producer's messages were stored.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+        '204':
+          description: The messages were stored, or the stream was closed, or the request is a duplicate.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403':
+          description: The caller lacks a permission, or the producer has a higher epoch.
+          headers:
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409':
+          description: The stream is closed or has another type, or `Stream-Seq` or `Producer-Seq` is out of order.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+            Producer-Expected-Seq: {$ref: '#/components/headers/Producer-Expected-Seq'}
+            Producer-Received-Seq: {$ref: '#/components/headers/Producer-Received-Seq'}
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '501': {$ref: '#/components/responses/Problem501'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    get:
+      operationId: readStream
+      tags: [streams]
+      summary: Read or follow a stream
+      description: >-
+        Without `live`, returns all messages from `offset` to the current end. A JSON stream returns an array, and any other
+        stream its bytes. A read extends `Stream-TTL`.
+      parameters:
+        - name: offset
+          in: query
+          description: A `Stream-Next-Offset`, `-1` for the beginning, or `now` for the end. Required with `live`, and otherwise `-1` by default.
+          schema: {type: string}
+        - name: live
+          in: query
+          description: '`long-poll` waits up to 15 seconds for messages. `sse` sends `data` events, each followed by a `control` event with `streamNextOffset`, `streamCursor`, `upToDate` and `streamClosed`.'
+          schema: {type: string, enum: [long-poll, sse]}
+        - name: cursor
+          in: query
+          description: The previous `Stream-Cursor`.
+          schema: {type: string}
+        - name: If-None-Match
+          in: header
+          description: The ETags that the client has cached. A match returns 304.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The messages, with the stream's `Content-Type`, or events.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
+            Stream-SSE-Data-Encoding: {$ref: '#/components/headers/Stream-SSE-Data-Encoding'}
+            ETag: {$ref: '#/components/headers/ETag'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
+          content:
+            application/octet-stream:
+              schema: {$ref: '#/components/schemas/Bytes'}
+            '*/*':
+              schema: {}
+        '204':
+          description: A long poll has found no messages.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
+            Log-Warning: {$ref: '#/components/headers/Log-Warning'}
+        '304': {$ref: '#/components/responses/NotModified'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '501': {$ref: '#/components/responses/Problem501'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    head:
+      operationId: headStream
+      tags: [streams]
+      summary: Get a stream's settings and end
+      responses:
+        '200':
+          description: The stream exists, and has the type in `Content-Type`.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
+            Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {description: The request is malformed.}
+        '403': {description: 'The caller lacks a permission, or the `Host` header is not allowed.'}
+        '404': {description: The topic or stream does not exist.}
+        '429': {description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.}
+        '500': {description: An internal error occurred.}
+        '501': {description: The name is reserved for subscriptions.}
+        '503': {description: The service is temporarily unavailable.}
+        '504': {description: The request timed out.}
+    delete:
+      operationId: deleteStream
+      tags: [streams]
+      summary: Delete a stream
+      description: Erases the stream's key, as `DELETE /v1/topics/{topic}/records` does. The name can then be used again.
+      parameters:
+        - {$ref: '#/components/parameters/AdminIdempotencyKey'}
+      responses:
+        '204':
+          description: The stream was deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '501': {$ref: '#/components/responses/Problem501'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
@@ -6398,9 +6660,42 @@ components:
         it describes the first such record and starts with `TOPIC/PARTITION@OFFSET`. It is a trailer if the response has
         already started.
       schema: {type: string}
+    Stream-Next-Offset:
+      description: The `offset` from which to continue. It is opaque, but later offsets of a stream sort higher as strings.
+      schema: {type: string}
+    Stream-Up-To-Date:
+      description: Is `true` if the response reaches the stream's current end.
+      schema: {type: string}
+    Stream-Closed:
+      description: Is `true` if the stream is closed, and has no messages after `Stream-Next-Offset`.
+      schema: {type: string}
+    Stream-Cursor:
+      description: The `cursor` of the next live read.
+      schema: {type: string}
+    Stream-SSE-Data-Encoding:
+      description: Is `base64` for the events of a stream that is neither JSON nor text.
+      schema: {type: string}
+    Stream-TTL:
+      description: The seconds without a read or write after which the stream is erased.
+      schema: {type: integer, format: int64}
+    Stream-Expires-At:
+      description: When the stream is erased, in RFC 3339 format.
+      schema: {type: string}
+    Producer-Epoch:
+      description: The producer's current epoch.
+      schema: {type: integer, format: int64}
+    Producer-Seq:
+      description: The highest `Producer-Seq` that is stored in that epoch.
+      schema: {type: integer, format: int64}
+    Producer-Expected-Seq:
+      description: The `Producer-Seq` that the stream would accept. It equals `Producer-Received-Seq` if the conflict has another cause.
+      schema: {type: integer, format: int64}
+    Producer-Received-Seq:
+      description: The request's `Producer-Seq`.
+      schema: {type: integer, format: int64}
     Log-Warning:
       description: >-
-        A warning for which the body has no place: about an upload, the `columns` of CSV, or the `type_mismatch` of a search.
+        A warning for which the body has no place: about an upload, the retention or TTL of a stream, the `columns` of CSV, or the `type_mismatch` of a search.
         A long response sends it as a trailer.
       schema: {type: string}
     Log-Search-Failed:
@@ -6498,7 +6793,7 @@ components:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem410:
-      description: The records at this offset were deleted. `log_start_offset` is the first available offset.
+      description: The records at this offset were deleted. In a read of records, `log_start_offset` is the first available offset.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -6541,6 +6836,11 @@ components:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem500:
       description: An internal error occurred.
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+    Problem501:
+      description: The request is for a fork or a subscription, which are not supported.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -7489,12 +7789,13 @@ components:
         topic: {type: string, description: 'The topic. It need not exist yet, except for `get_job`.'}
         operation:
           type: string
-          enum: [read, follow, get_key, write, get_job]
+          enum: [read, follow, get_key, write, get_job, read_stream, write_stream]
           description: >-
             `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has
             `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic.
             `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`,
-            and reading its state, progress, result and last error.
+            and reading its state, progress, result and last error. `read_stream` allows reading and following the Durable Stream
+            named `key`, and `write_stream` allows appending to it and closing it.
         partition: {type: integer, format: int32, minimum: 0, description: Allow only this partition.}
         key: {type: string, minLength: 1, description: Allow only the records with this key. A write gets this key.}
         where:
@@ -10261,6 +10562,7 @@ components:
         - not_found
         - unknown_topic
         - unknown_partition
+        - unknown_stream
         - unknown_key
         - unknown_record
         - record_aborted
@@ -10291,8 +10593,10 @@ components:
         - unusable_restore_point
         - object_store_not_configured
         - object_store_taken
+        - stream_mismatch
         - stream_closed
         - record_lost
+        - stream_replaced
         - offset_trimmed
         - offset_conflict
         - fenced
@@ -10309,6 +10613,7 @@ components:
         - too_many_bytes_in_flight
         - internal
         - corrupt_log
+        - not_implemented
         - not_leader
         - no_leader
         - no_controller
@@ -10707,6 +11012,12 @@ components:
       retryable: false
       outcome: not_applied
       description: Partitions are numbered from 0. Check the topic's partition count.
+    unknown_stream:
+      title: The stream does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: The stream was never created, was deleted, or has expired. Create it with `PUT`.
     unknown_key:
       title: The key does not exist
       status: 404
@@ -10901,6 +11212,12 @@ components:
       retryable: false
       outcome: not_applied
       description: The ID was never used, has expired or belongs to another user. Check `id` and `owner`.
+    stream_mismatch:
+      title: The request does not match the stream
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The stream has another type or other settings, or a higher `Stream-Seq`. `HEAD` shows its settings.
     stream_closed:
       title: The key's stream is closed
       status: 409
@@ -10915,6 +11232,12 @@ components:
       retryable: false
       outcome: not_applied
       description: The record was damaged and has been set aside, so an older value would be wrong. Write or delete the key again.
+    stream_replaced:
+      title: The offset does not belong to this stream
+      status: 410
+      retryable: false
+      outcome: not_applied
+      description: The stream was created again, or a restore or recovery has removed messages that the client has read. Start again at `-1`.
     offset_trimmed:
       title: The offset was trimmed
       status: 410
@@ -11030,6 +11353,12 @@ components:
       description: >-
         Stored data cannot be read. Search the node's log for the `trace_id`, and follow the `ChronikCorruption`
         runbook.
+    not_implemented:
+      title: This part of the protocol is not supported
+      status: 501
+      retryable: false
+      outcome: not_applied
+      description: Chronik serves neither the forks nor the subscriptions of Durable Streams.
     not_leader:
       title: This node is not the partition's leader
       status: 503

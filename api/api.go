@@ -26,7 +26,7 @@
 //	replay      retries of administrative requests
 //	nodeurl     URLs of other nodes, for redirects
 //
-// bufpool, timerpool and cpuload are small leaves below them.
+// durablestreams is the adapter of that protocol, on top of read and write. bufpool, timerpool and cpuload are small leaves below them.
 package api
 
 import (
@@ -40,6 +40,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/durablestreams"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/replay"
@@ -123,6 +124,8 @@ type Deps struct {
 	Requests RequestLog
 	// Holders are the services, besides the broker, that can have the records of an erased key.
 	Holders []ErasureHolders
+	// StreamPeers passes the writes of Durable Streams to the leader. Nil: the node that receives a write executes it.
+	StreamPeers StreamPeers
 	// Schemas is the schema registry. Nil: there is none.
 	Schemas *schema.Registry
 	// CheckStore tests the object store from every node. Nil: there is no store.
@@ -185,7 +188,8 @@ type Server struct {
 	decoded      *response.Memory // for large decoded records
 	security     Security         // nil: authentication is not enabled
 	authz        *authz.Authorizer
-	ledger       *quota.Ledger // nil: there are no quotas
+	ledger       *quota.Ledger           // nil: there are no quotas
+	streams      *durablestreams.Adapter // nil: there are none
 	ext          extensions
 }
 
@@ -230,7 +234,7 @@ func newServer(d Deps) *Server {
 		d.Takeovers = func() server.Takeovers { return server.Takeovers{} }
 	}
 	copies, _ := d.Mirrors.(read.Mirrors) // the released interface cannot grow
-	return &Server{
+	s := &Server{
 		readOnly: d.ReadOnly, replaced: d.Replaced, takeovers: d.Takeovers, latestRewind: d.LatestRewind, checkStatus: d.CheckSuccessStatus,
 		clusterTime: d.ClusterTime, clockOffsets: d.ClockOffsets,
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
@@ -248,6 +252,8 @@ func newServer(d Deps) *Server {
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
 		backup: d.ContinuousBackup, mirrors: d.Mirrors, schedules: d.Schedules, webhooks: d.Webhooks, holders: d.Holders,
 	}
+	s.streams = s.newStreams(d.StreamPeers)
+	return s
 }
 
 // newResponse returns a buffered writer with this node's write timeout.

@@ -83,11 +83,7 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
-	defer cancel()
-	erasure, err := s.ext.eraser.EraseKey(ctx, t.Name, key, q.purge)
-	id := erasureID(t.ID, erasure)
-	s.authz.RecordChange(ctx, middleware.Identity(w), fmt.Sprintf("erase a key of topic %q: erasure %.200s", t.Name, id), err)
+	erasure, id, err := s.erase(w, r, t, key, q.purge)
 	if err != nil {
 		return err
 	}
@@ -101,6 +97,16 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 		out.Warnings = append(out.Warnings, "an erasure writes no tombstone, so consumers that keep a copy of the values still have this key")
 	}
 	return response.WriteJSONStatus(w, http.StatusAccepted, out.URL, out)
+}
+
+// erase erases a key, and audits that.
+func (s *Server) erase(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte, purge bool) (e server.Erasure, id string, err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
+	defer cancel()
+	e, err = s.ext.eraser.EraseKey(ctx, t.Name, key, purge)
+	id = erasureID(t.ID, e)
+	s.authz.RecordChange(ctx, middleware.Identity(w), fmt.Sprintf("erase a key of topic %q: erasure %.200s", t.Name, id), err)
+	return e, id, err
 }
 
 // keySchemaWarning reports that the topic may have other encodings of an erased key.

@@ -20,9 +20,6 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// sandbox keeps a record that is opened in a browser from running scripts in the console's origin.
-const sandbox = "default-src 'none'; style-src 'unsafe-inline'; sandbox"
-
 // oneRecord holds the parameters and the result of a read of a single record.
 type oneRecord struct {
 	known        []string
@@ -224,7 +221,7 @@ func (s *Server) writeRecord(
 		}
 	}
 	h["X-Content-Type-Options"] = []string{"nosniff"}
-	h["Content-Security-Policy"] = []string{sandbox}
+	h["Content-Security-Policy"] = []string{response.Sandbox}
 	logheader.Set(h, rec, min(logheader.MaxBytes, response.HeaderRoom(r, h)))
 	if rec.Value == nil {
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value

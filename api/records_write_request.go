@@ -109,10 +109,16 @@ func (p *writeRequest) authorizeTTL(s *Server) error {
 		return nil
 	case p.forKey:
 		return server.ErrNotCompacted
-	case p.Limits.WritersExpire:
+	}
+	return s.authorizeExpiry(p.who, p.Topic.Name, p.Limits)
+}
+
+// authorizeExpiry checks that a caller may let the history of a key expire.
+func (s *Server) authorizeExpiry(who *auth.Identity, topic string, limits server.TopicLimits) error {
+	if limits.WritersExpire {
 		return nil
 	}
-	if err := s.authz.Require(p.who, auth.Delete, authz.Topic(p.Topic.Name)); err != nil {
+	if err := s.authz.Require(who, auth.Delete, authz.Topic(topic)); err != nil {
 		denied, _ := problem.From(err)
 		return &problem.Error{Code: denied.Code, Cause: err, Detail: denied.Detail +
 			"; a ttl erases the key's history, so it needs that permission or the topic config chronik.key.ttl.writers=true"}

@@ -71,6 +71,8 @@ const (
 	keyPattern     = "/v1/topics/{topic}/keys/{key}"
 	receivePattern = "/v1/queues/{queue}/receive"
 	ackPattern     = "/v1/queues/{queue}/ack"
+	// The name of a stream may have slashes, so the router matches its pattern only to reject other methods.
+	streamPattern = "/v1/topics/{topic}/streams/{name}"
 )
 
 // shortcut runs before the router. It routes the most frequent requests, which are for single records, for a topic's
@@ -80,12 +82,16 @@ type shortcut struct {
 	produce, record, key http.Handler
 	page, receive, ack   http.Handler
 	registry             http.Handler
+	streams              map[string]http.Handler // by method
 }
 
 // ServeHTTP implements http.Handler.
 func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, reads := readsRecord(r)
+	_, _, isStream := request.StreamPath(r.URL.Path)
 	switch reads = reads && r.URL.RawPath == ""; {
+	case isStream && s.streams[r.Method] != nil:
+		s.streams[r.Method].ServeHTTP(w, r)
 	case WritesRecord(r):
 		s.produce.ServeHTTP(w, r)
 	case reads && path.Key != "":
@@ -195,13 +201,13 @@ func (s *Server) router(d Deps) http.Handler {
 		problem.Write(w, r, suggest.NotFound(r.Method, r.URL.Path, patterns))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { writeMethodProblem(mux, w, r) })
-	front := &shortcut{router: mux, registry: s.registryRouter(chain)}
+	front := &shortcut{router: mux, registry: s.registryRouter(chain), streams: map[string]http.Handler{}}
 	routes := s.routes()
 	if !d.SplitOps {
 		routes = append(routes, s.opsRoutes()...)
 	}
 	for _, rt := range routes {
-		_, pattern := rt.split()
+		method, pattern := rt.split()
 		patterns = append(patterns, pattern)
 		switch h := s.register(mux, chain, rt); rt.name {
 		case "POST " + producePattern:
@@ -216,6 +222,8 @@ func (s *Server) router(d Deps) http.Handler {
 			front.receive = h
 		case "POST " + ackPattern:
 			front.ack = h
+		case method + " " + streamPattern:
+			front.streams[method] = h
 		}
 	}
 	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/durablestreams"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -76,6 +77,7 @@ func (s *Server) routes() []route {
 		// A worker that sends a result beyond its limit must still be able to accept the job.
 		workerBody = raw.upTo(max(s.limits.MaxBatchBytes, s.limits.MaxControlBytes)).retried(leased)
 		selection  = optionalBody[selectionJSON]().retried(replayed)
+		streamBody = input{maxBody: s.limits.MaxBatchBytes, appends: true, retry: deduplicated}
 		restores   = raw.upTo(maxRestoreBytes)
 	)
 	return []route{
@@ -130,6 +132,15 @@ func (s *Server) routes() []route {
 		{"HEAD " + key, handle(s.getKey), authz.OnTopic(auth.Read), raw},
 		{"PUT " + key, handle(s.putKey), produces, oneRecord},
 		{"DELETE " + key, handle(s.deleteKey), authz.OnTopic(auth.Write), input{appends: true}.honoring(request.IfMatch).retried(deduplicated)},
+
+		{
+			"PUT " + streamPattern, s.withStreams((*durablestreams.Adapter).Create),
+			produces.And(produces.Note + "; Delete on the topic if the stream expires, unless the topic has chronik.key.ttl.writers"), streamBody,
+		},
+		{"POST " + streamPattern, s.withStreams((*durablestreams.Adapter).Append), authz.OnTopic(auth.Write).ChargedByHandler(), streamBody},
+		{"GET " + streamPattern, s.withStreams((*durablestreams.Adapter).Read), authz.OnTopic(auth.Read), raw},
+		{"HEAD " + streamPattern, s.withStreams((*durablestreams.Adapter).Describe), authz.OnTopic(auth.Read), raw},
+		{"DELETE " + streamPattern, s.withStreams((*durablestreams.Adapter).Delete), authz.OnTopic(auth.Delete), raw.retried(replayed)},
 
 		{"GET /v1/groups", g.ListGroups, filtered, params("prefix", "limit", "page_token", "lag")},
 		{"GET " + group, g.DescribeGroup, describeGroup, noInput},

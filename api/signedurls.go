@@ -14,8 +14,10 @@ import (
 	"uuid"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/durablestreams"
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/signedurl"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -33,6 +35,9 @@ const (
 	signGetKey = "get_key"
 	signWrite  = "write"
 	signGetJob = "get_job"
+	// These two use the Durable Streams protocol.
+	signReadStream  = "read_stream"
+	signWriteStream = "write_stream"
 )
 
 const (
@@ -83,7 +88,7 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	who, op := middleware.Identity(w), auth.Read
-	if spec.Operation == signWrite {
+	if scope.Write {
 		op = auth.Write
 	}
 	if err := s.authz.Require(who, op, authz.Topic(spec.Topic)); err != nil {
@@ -151,7 +156,7 @@ func (b *signedURLSpecJSON) warnings(nulls map[string]bool) (warnings []string) 
 	if strings.Contains(deref(b.Key)+deref(b.Where), "\uFFFD") {
 		warnings = append(warnings, "key or where has U+FFFD, which replaces bytes that are not UTF-8; a URL cannot be signed for a binary key")
 	}
-	if b.Operation == signGetKey || b.Operation == signGetJob { // they require their restrictions, and take no others
+	if b.Operation == signGetKey || b.Operation == signGetJob || b.onStream() { // they require their restrictions, and take no others
 		return nil
 	}
 	warn := func(field, allows string) {
@@ -175,9 +180,10 @@ func (b *signedURLSpecJSON) check(maxKeyBytes int) error {
 		return err
 	}
 	reads, getsKey, getsJob := b.Operation == signRead || b.Operation == signFollow, b.Operation == signGetKey, b.Operation == signGetJob
+	keyInPath := getsKey || b.onStream()
 	switch {
-	case !reads && !getsKey && !getsJob && b.Operation != signWrite:
-		return problem.InvalidField("operation", "expected read, follow, get_key, get_job or write, got %s", problem.Quote(b.Operation))
+	case !reads && !keyInPath && !getsJob && b.Operation != signWrite:
+		return problem.InvalidField("operation", "expected read, follow, get_key, get_job, write, read_stream or write_stream, got %s", problem.Quote(b.Operation))
 	case !getsJob && (b.Queue != nil || b.Offset != nil):
 		return problem.InvalidField("operation", "must be get_job, because only that operation has a queue and an offset")
 	case getsJob && deref(b.Queue) == "":
@@ -194,12 +200,16 @@ func (b *signedURLSpecJSON) check(maxKeyBytes int) error {
 		return problem.InvalidField("partition", "must not be negative; omit it to allow all partitions")
 	case b.Key != nil && (*b.Key == "" || len(*b.Key) > maxKeyBytes):
 		return problem.InvalidField("key", "expected 1 to %d bytes, got %d", maxKeyBytes, len(*b.Key))
-	case getsKey && b.Key == nil:
-		return problem.InvalidField("key", "is required for get_key")
-	case getsKey && (*b.Key == "." || *b.Key == ".."):
+	case keyInPath && b.Key == nil:
+		return problem.InvalidField("key", "is required for %s", b.Operation)
+	case keyInPath && (*b.Key == "." || *b.Key == ".."):
 		return problem.InvalidField("key", "clients remove . and .. from a path; use the operation read for this key")
-	case getsKey && b.Partition != nil:
-		return problem.InvalidField("partition", "does not apply to get_key, because the key selects the partition")
+	case keyInPath && b.Partition != nil:
+		return problem.InvalidField("partition", "does not apply to %s, because the key selects the partition", b.Operation)
+	case b.onStream() && durablestreams.CheckName(*b.Key) != nil:
+		return problem.InField(durablestreams.CheckName(*b.Key), "key")
+	case b.onStream() && (b.KeepHeaders != nil || b.IdempotencyHeader != nil || b.SuccessStatus != nil):
+		return problem.InvalidField("operation", "%s takes no keep_headers, idempotency_header or success_status", b.Operation)
 	case b.Where != nil && !reads:
 		return problem.InvalidField("where", "applies only to read and follow")
 	case b.Schema != nil && b.Operation != signWrite:
@@ -218,12 +228,20 @@ func (b *signedURLSpecJSON) check(maxKeyBytes int) error {
 	return nil
 }
 
+func (b *signedURLSpecJSON) onStream() bool {
+	return b.Operation == signReadStream || b.Operation == signWriteStream
+}
+
 func (b *signedURLSpecJSON) scope(now time.Time) signedurl.Scope {
 	// URLs expire at whole seconds. Rounding up gives each at least its lifetime.
 	seconds := now.Add(time.Second-1).Unix() + cmp.Or(deref(b.ExpiresInSeconds), defaultSignedSeconds)
 	scope := signedurl.Scope{Write: b.Operation == signWrite, Path: "/v1/topics/" + b.Topic, Fixed: url.Values{}, Expires: time.Unix(seconds, 0)}
 	if b.Operation == signGetKey {
 		scope.Path += "/keys/" + url.PathEscape(*b.Key)
+		return scope
+	}
+	if b.onStream() {
+		scope.Write, scope.Path = b.Operation == signWriteStream, scope.Path+"/streams/"+url.PathEscape(*b.Key)
 		return scope
 	}
 	if b.Partition != nil {
@@ -254,8 +272,9 @@ func (h *signedOr) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // tries again; see failRead. A topic or partition may be missing only so far. It returns false for any other request
 // or error.
 func writeSignedStreamError(w http.ResponseWriter, r *http.Request, err error) bool {
-	who := middleware.Identity(w) // the guard has removed the signature of a request that it has authenticated
-	if r.Method != http.MethodGet || !signedurl.Present(r) && !who.Signed() {
+	who := middleware.Identity(w)                   // the guard has removed the signature of a request that it has authenticated
+	_, _, durable := request.StreamPath(r.URL.Path) // that protocol has no error event
+	if r.Method != http.MethodGet || durable || !signedurl.Present(r) && !who.Signed() {
 		return false
 	}
 	if p, _ := problem.From(err); !p.Retryable && p.Code != problem.CodeUnknownTopic && p.Code != problem.CodeUnknownPartition {

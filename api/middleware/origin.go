@@ -61,7 +61,8 @@ func foreign(r *http.Request, origin string) bool {
 const exposed = "Allow, ETag, Location, Log-As-Of, Log-Closed, Log-Cursor, Log-End-Offset, Log-Header, Log-Headers-Omitted, Log-High-Watermark, " +
 	"Log-Key, Log-Key-Omitted, Log-Leader, Log-Leader-Epoch, Log-May-Be-Truncated, Log-Missed, Log-Missed-Omitted, Log-Next-Offset, Log-Offset, " +
 	"Log-Partition, Log-Schema-Error, Log-Schema-Id, Log-Search-Failed, Log-Start-Offset, Log-Timestamp, " +
-	"Log-Unconfirmed-Nodes, Log-Warning, Preference-Applied, Retry-After"
+	"Log-Unconfirmed-Nodes, Log-Warning, Preference-Applied, Producer-Epoch, Producer-Expected-Seq, Producer-Received-Seq, Producer-Seq, " +
+	"Retry-After, Stream-Closed, Stream-Cursor, Stream-Expires-At, Stream-Next-Offset, Stream-SSE-Data-Encoding, Stream-TTL, Stream-Up-To-Date"
 
 // judge lets a request pass, answers a preflight, or refuses: ErrCrossOrigin.
 func (o *origins) judge(w http.ResponseWriter, r *http.Request) (answered bool, err error) {

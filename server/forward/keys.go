@@ -56,7 +56,7 @@ func (e *encoder) keyAppend(r partition.RecordAppend) {
 func (d *decoder) keyAppend() partition.RecordAppend {
 	check := d.VarintIn(0, 2*streamFlag-1)
 	c := partition.KeyCondition{Check: partition.KeyCheck(check % streamFlag), Offset: d.Varint()}
-	if c.Check == partition.KeyAny || c.Check == partition.KeyExpiredAt || c.Check > partition.KeyOpen {
+	if c.Check == partition.KeyAny || c.Check == partition.KeyExpiredAt || c.Check > partition.KeyDecidedAt {
 		d.Fail("bad key condition")
 	}
 	c.Layout.Partitions, c.Layout.Partitioner = int32(d.Varint()), record.Partitioner(d.str())

@@ -18,6 +18,7 @@ const (
 	MethodContinuousBackup peer.Method = 113
 	MethodMirrors          peer.Method = 114
 	MethodRepair           peer.Method = 115
+	MethodDurableStreams   peer.Method = 116
 )
 
 // ServeFunc executes another node's request to a service.

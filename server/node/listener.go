@@ -140,7 +140,7 @@ func (w *webServer) serve(reason func() error) {
 }
 
 func takesFastPath(r *http.Request) bool {
-	return api.SingleRecord(r) || api.ReadsKeyPage(r) || api.WorksOnQueue(r)
+	return api.SingleRecord(r) || api.ReadsKeyPage(r) || api.WorksOnQueue(r) || api.AppendsToStream(r)
 }
 
 // answer has the connection closed behind the answer once the node leaves: a

@@ -162,7 +162,7 @@ func (n *Node) serve() {
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
 		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly, Takeovers: replicas.Takeovers,
 		LatestRewind: replicas.LatestRewind, ClusterTime: n.clock.Now, ClockOffsets: n.clock.Differences,
-		Holders: []api.ErasureHolders{n.queues, n.mirrors, n.objects.backup}, LagHistory: n.lags.Totals,
+		Holders: []api.ErasureHolders{n.queues, n.mirrors, n.objects.backup}, LagHistory: n.lags.Totals, StreamPeers: &n.peers.streams,
 		AwaitMetadata: func(ctx context.Context) error {
 			return cmp.Or(metadata.AwaitCommitted(ctx), metadata.AwaitApplied(ctx))
 		},

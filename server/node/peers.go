@@ -30,6 +30,7 @@ import (
 // peers is the node's side of the cluster: the listener of peer traffic, and
 // what goes over it.
 type peers struct {
+	streams  streamPeers
 	endpoint *wire.Endpoint
 	cluster  *cluster.Cluster
 	health   *health
@@ -124,6 +125,7 @@ func (n *Node) join() error {
 		Staging: &n.staging, Leads: n.metrics.ControllerTerms.Inc, Fenced: func(cause string) { n.metrics.Fenced.WithLabelValues(cause).Inc() },
 	})
 	n.peers.cluster, n.peers.raft = c, n.raft
+	n.peers.streams.peerMethod = peerMethod{c, forward.MethodDurableStreams}
 	n.joined.Store(c)
 	n.broker.Join(c)
 	return nil
@@ -148,6 +150,7 @@ func (n *Node) peerServices() forward.Services {
 		forward.MethodContinuousBackup: n.objects.backup.Serve,
 		forward.MethodRepair:           n.broker.ServeRepair,
 		forward.MethodMirrors:          n.mirrors.Serve,
+		forward.MethodDurableStreams:   n.peers.streams.serve,
 	}}
 }
 
@@ -159,6 +162,24 @@ type peerMethod struct {
 
 func (m peerMethod) Send(ctx context.Context, node server.NodeID, request []byte) ([]byte, error) {
 	return m.cluster.Leader(node).Call(ctx, m.method, request)
+}
+
+// streamPeers implements api.StreamPeers.
+type streamPeers struct {
+	peerMethod
+	handler atomic.Pointer[forward.ServeFunc] // nil until the API is served
+}
+
+func (p *streamPeers) Handle(serve func(context.Context, []byte) ([]byte, error)) {
+	p.handler.Store((*forward.ServeFunc)(&serve))
+}
+
+func (p *streamPeers) serve(ctx context.Context, request []byte) ([]byte, error) {
+	handler := p.handler.Load()
+	if handler == nil {
+		return nil, server.ErrNoLeader
+	}
+	return (*handler)(ctx, request)
 }
 
 // run beats, and serves peers, until leave ends the returned context.

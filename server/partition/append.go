@@ -134,7 +134,8 @@ func (s *State) validRecord(a *RecordAppend) error {
 	if err := cmp.Or(validSequence(a.Producer), a.validKeyCondition()); err != nil {
 		return err
 	}
-	if size := a.Size(); size > s.cfg.MaxMessageBytes && a.Cond.Key.Check != KeyExpiredAt {
+	size, check := a.Size(), a.Cond.Key.Check
+	if size > s.cfg.MaxMessageBytes && check != KeyExpiredAt && (check != KeyDecidedAt || size > MaxDecidedBytes) {
 		return fmt.Errorf("%w: the record is %d bytes, max.message.bytes is %d",
 			record.ErrTooLarge, size, s.cfg.MaxMessageBytes)
 	}

@@ -22,7 +22,13 @@ const (
 	KeyExpiredAt
 	// KeyOpen requires only what every append does: that the key's stream is not closed.
 	KeyOpen
+	// KeyDecidedAt is KeyLastAt for a sender that has read that record, and has applied the rules of its own protocol. It
+	// passes in a closed stream, and its batch may exceed max.message.bytes up to MaxDecidedBytes.
+	KeyDecidedAt
 )
+
+// MaxDecidedBytes limits an append with KeyDecidedAt, whose records must be stored together.
+const MaxDecidedBytes = 16 << 20
 
 // KeyCondition is a condition on the last record of an append's key, on any topic.
 type KeyCondition struct {
@@ -71,7 +77,7 @@ func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdi
 	if l := c.Key.Layout; l != (Layout{}) && l != s.cfg.Layout || c.Key.Check == KeyContinues && last.Offset == NoOffset {
 		return reject(ErrLayoutChanged, 0)
 	}
-	if v := CheckOpen(&last); v.Final() && c.Key.Check != KeyProbe && c.Key.Check != KeyExpiredAt {
+	if v := CheckOpen(&last); v.Final() && c.Key.Check != KeyProbe && c.Key.Check != KeyExpiredAt && c.Key.Check != KeyDecidedAt {
 		return v
 	}
 	if !c.onKey() || c.Key.Check == KeyOpen {
@@ -90,7 +96,7 @@ func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdi
 		holds = (!c.IfKeyAbsent || current == NoOffset) && (c.IfKeyOffset < 0 || c.IfKeyOffset == current)
 	case KeyProbe:
 		current = last.Offset
-	case KeyLastAt, KeyContinues: // a reader of the key's history sees the tombstone of an expiry as its last record
+	case KeyLastAt, KeyContinues, KeyDecidedAt: // a reader of the key's history sees the tombstone of an expiry as its last record
 		holds = c.Key.Offset == current || c.Key.Offset == last.Offset && !last.Live
 	case KeyExpiredAt:
 		holds = s.cfg.Compact && (c.Key.Offset == last.Offset || s.mutation.ExpireAnyValue)

@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -12,6 +13,9 @@ import (
 
 // ClosedHeader marks the record that closes a stream. It counts only in a batch with record.MarkStream.
 const ClosedHeader = "chronik-closed"
+
+// StateHeader begins the names of the headers in which a protocol keeps the state of a stream. They too count only in such a batch.
+const StateHeader = "chronik-stream"
 
 // KeyStream is the committed state of a key's stream in one partition.
 type KeyStream struct {
@@ -25,7 +29,9 @@ type KeyStream struct {
 // StreamHeaders returns a copy of the headers of a record for a batch with record.MarkStream. It omits those that
 // a client has copied from another record, which would take effect there.
 func StreamHeaders(headers []record.HeaderKV) []record.HeaderKV {
-	return slices.DeleteFunc(slices.Clone(headers), func(h record.HeaderKV) bool { return isExpiry(h) || h.Key == ClosedHeader })
+	return slices.DeleteFunc(slices.Clone(headers), func(h record.HeaderKV) bool {
+		return isExpiry(h) || h.Key == ClosedHeader || strings.HasPrefix(h.Key, StateHeader)
+	})
 }
 
 // Closing returns the headers of a record that closes its stream.

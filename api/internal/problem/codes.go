@@ -127,6 +127,11 @@ const (
 	CodeStoreFailed          = "store_failed"
 	CodeDiskFull             = "disk_full"
 
+	CodeUnknownStream  = "unknown_stream"
+	CodeStreamMismatch = "stream_mismatch"
+	CodeStreamReplaced = "stream_replaced"
+	CodeNotImplemented = "not_implemented"
+
 	CodeObjectStoreNotConfigured = "object_store_not_configured"
 	CodeObjectStoreTaken         = "object_store_taken"
 	CodeObjectStoreUnavailable   = "object_store_unavailable"
@@ -218,6 +223,7 @@ var Table = [...]Row{
 	permanent(409, CodeSecurityNotReady, "Not all nodes are ready for this security change"),
 	permanent(404, CodeUnknownTopic, "The topic does not exist"),
 	permanent(404, CodeUnknownPartition, "The partition does not exist"),
+	permanent(404, CodeUnknownStream, "The stream does not exist"),
 	permanent(404, CodeUnknownKey, "The key does not exist"),
 	permanent(404, CodeUnknownRecord, "There is no record at the offset"),
 	permanent(404, CodeRecordAborted, "The record's transaction was aborted"),
@@ -263,8 +269,10 @@ var Table = [...]Row{
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),
 	temporary(409, CodeInProgress, "The same request is already in progress", time.Second),
 	temporary(409, CodeInTransaction, "An open transaction blocks the request", time.Second),
+	permanent(409, CodeStreamMismatch, "The request does not match the stream"),
 	permanent(409, CodeStreamClosed, "The key's stream is closed"),
 	permanent(409, CodeRecordLost, "The key's newest record was lost"),
+	permanent(410, CodeStreamReplaced, "The offset does not belong to this stream"),
 	permanent(410, CodeOffsetTrimmed, "The offset was trimmed"),
 	permanent(412, CodeOffsetConflict, "The partition's next offset does not match the expected offset"),
 	permanent(412, CodeFenced, "The fence token does not match"),
@@ -289,6 +297,7 @@ var Table = [...]Row{
 	{CodeOutcomeLost, 500, "An earlier request with this Idempotency-Key may have been applied", false, Unknown, 0},
 	permanent(500, CodeCorruptLog, "The stored log is corrupt at this offset"),
 	temporary(503, CodeIdentityProvider, "The identity provider is unreachable", 5*time.Second),
+	permanent(501, CodeNotImplemented, "This part of the protocol is not supported"),
 	temporary(503, CodeNotLeader, "This node is not the partition's leader", time.Second),
 	temporary(503, CodeNoLeader, "The partition has no leader", time.Second),
 	temporary(503, CodeNoController, "The controller is unreachable", time.Second),

@@ -123,6 +123,14 @@ func ProducePath(path string) (topic string, ok bool) {
 	return topic, strings.IndexByte(topic, '/') < 0
 }
 
+// StreamPath splits a decoded path of the form /v1/topics/{topic}/streams/{name}. The name may have slashes.
+func StreamPath(path string) (topic, name string, ok bool) {
+	rest, inTopic := strings.CutPrefix(path, "/v1/topics/")
+	topic, rest, _ = strings.Cut(rest, "/")
+	name, ok = strings.CutPrefix(rest, "streams/")
+	return topic, name, ok && inTopic && topic != ""
+}
+
 // WorkerPath splits a path of the form /v1/queues/{queue}/receive or /v1/queues/{queue}/ack.
 func WorkerPath(path string) (queue, operation string, ok bool) {
 	rest, ok := strings.CutPrefix(path, "/v1/queues/")
@@ -161,6 +169,9 @@ func unroutedParam(r *http.Request, name string) string {
 			return ""
 		}
 		return queue
+	}
+	if topic, _, ok := StreamPath(r.URL.Path); ok && name == "topic" {
+		return topic
 	}
 	if topic, ok := ProducePath(r.URL.Path); ok {
 		if name != "topic" {

@@ -39,6 +39,9 @@ const (
 // WarningHeader has a warning for which the body of a response has no place.
 const WarningHeader = "Log-Warning"
 
+// Sandbox is the Content-Security-Policy that keeps a record that is opened in a browser from running scripts in the console's origin.
+const Sandbox = "default-src 'none'; style-src 'unsafe-inline'; sandbox"
+
 // formatNames are the values of the query parameter format, by format.
 var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "messages", "records", "csv"}
 

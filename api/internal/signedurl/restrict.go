@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
@@ -24,12 +25,13 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 	if !c.unchanged(r.URL.Path, query) {
 		return errors.New("the signed URL was changed: keep its path and all of its parameters")
 	}
-	if methods := c.methods(); !slices.Contains(methods, r.Method) {
+	_, _, stream := request.StreamPath(r.URL.Path)
+	if methods := c.methods(stream); !slices.Contains(methods, r.Method) {
 		return fmt.Errorf("the signed URL allows only %s", strings.Join(methods, " and "))
 	}
 	query.Del(SignatureParam)
 	query.Del(ExpiresParam)
-	optional := c.optionalParams()
+	optional := c.optionalParams(stream)
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if !slices.Contains(c.Fixed, name) && !slices.Contains(optional, name) {
 			return fmt.Errorf("the signed URL does not allow the parameter %s: omit it", problem.Quote(name))
@@ -41,10 +43,13 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 	takeStatus(r, query)
 	*r = *r.WithContext(telemetry.WithBaggage(r.Context(), "")) // it is stored only as a kept header
 	r.URL.RawQuery = query.Encode()                             // so that the handler parses exactly what was checked
-	return c.restrictHeaders(r.Header)
+	return c.restrictHeaders(r.Header, stream)
 }
 
-func (c *Claims) methods() []string {
+func (c *Claims) methods(stream bool) []string {
+	if c.Write && stream { // The protocol's clients connect with HEAD.
+		return []string{http.MethodPost, http.MethodHead}
+	}
 	if c.Write {
 		return []string{http.MethodPost}
 	}
@@ -52,7 +57,10 @@ func (c *Claims) methods() []string {
 }
 
 // optionalParams returns the parameters that the holder may add. None of them widens the scope.
-func (c *Claims) optionalParams() []string {
+func (c *Claims) optionalParams(stream bool) []string {
+	if stream {
+		return []string{"cursor", "live", "offset"}
+	}
 	keyed := slices.Contains(c.Fixed, "key")
 	if c.Write {
 		names := []string{"acks", "delay", "deliver_at", "header", "schema", "timestamp"}
@@ -71,12 +79,12 @@ func (c *Claims) optionalParams() []string {
 	return names
 }
 
-func (c *Claims) restrictHeaders(h http.Header) error {
+func (c *Claims) restrictHeaders(h http.Header, stream bool) error {
 	// The holder must not choose the issuer's quota, or be redirected without the signature. Its own credentials do not count.
 	for _, name := range [...]string{quota.ClientIDHeader, "Prefer", "Log-Hop", "Authorization", "Baggage"} {
 		h.Del(name)
 	}
-	if h["Producer-Id"] != nil { // a higher epoch would fence the issuer's own producer
+	if h["Producer-Id"] != nil && !stream { // a higher epoch would fence the issuer's own producer; a stream keeps the two apart
 		return errors.New("a signed URL does not allow Producer-Id: send an Idempotency-Key instead")
 	}
 	if h[logheader.Key] != nil && slices.Contains(c.Fixed, "key") {

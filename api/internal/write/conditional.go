@@ -91,7 +91,7 @@ func (w *Writer) appendIfMatch(ctx context.Context, s *Single, match *IfMatch) (
 	for range 2 * keyTries {
 		s.Partition = named
 		a, err = w.appendAtOffset(ctx, s)
-		last, failed := failedKeyCondition(err)
+		last, failed := FailedKeyCondition(err)
 		if !failed {
 			return a, err
 		}
@@ -191,7 +191,7 @@ func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single, named int32) (
 	}
 	if !starts || !placed.Copied {
 		a, err = w.appendAmong(ctx, s, placed.Partitions, false)
-		if last, ok := failedKeyCondition(err); !ok || last != partition.NoOffset || len(placed.Partitions) == int(placed.Layout.Partitions) {
+		if last, ok := FailedKeyCondition(err); !ok || last != partition.NoOffset || len(placed.Partitions) == int(placed.Layout.Partitions) {
 			return a, err
 		}
 	}
@@ -218,7 +218,7 @@ func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32,
 		probe.Cond.Key.Check, probe.Cost = partition.KeyProbe, 0
 		probe.Value, probe.Headers, probe.Next = nil, nil, make([]partition.NextRecord, len(s.Next))
 		a, err = w.send(ctx, &probe)
-		last, ok := failedKeyCondition(err)
+		last, ok := FailedKeyCondition(err)
 		if !ok {
 			return a, err
 		}
@@ -239,8 +239,8 @@ func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32,
 	return w.send(ctx, &continued)
 }
 
-// failedKeyCondition returns the key's last offset if err is a rejection, and no attempt may have succeeded.
-func failedKeyCondition(err error) (last int64, ok bool) {
+// FailedKeyCondition returns the key's last offset if err is a rejection, and no attempt may have succeeded.
+func FailedKeyCondition(err error) (last int64, ok bool) {
 	failed, ok := errors.AsType[*partition.KeyPreconditionError](err)
 	if !ok || errors.Is(err, partition.ErrOutcomeUnknown) {
 		return 0, false
@@ -250,7 +250,7 @@ func failedKeyCondition(err error) (last int64, ok bool) {
 
 // ExplainKeyCondition describes the failure of c, or of match unless that is nil. It returns other errors unchanged.
 func ExplainKeyCondition(err error, c partition.KeyCondition, match *IfMatch) error {
-	last, ok := failedKeyCondition(err)
+	last, ok := FailedKeyCondition(err)
 	if !ok {
 		return err
 	}

@@ -141,7 +141,7 @@ func (w *Writer) probeKey(ctx context.Context, s *Single, key []byte) (partition
 	a, err := w.appendAtOffset(ctx, &probe)
 	if err == nil {
 		s.Partition = probe.Partition
-	} else if _, failed := failedKeyCondition(err); failed || problem.CodeOf(err) == problem.CodePartitionRequired {
+	} else if _, failed := FailedKeyCondition(err); failed || problem.CodeOf(err) == problem.CodePartitionRequired {
 		err = partition.ErrOffsetConflict
 	}
 	return a, err

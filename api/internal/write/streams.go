@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -117,8 +118,13 @@ func (r *Request) HistoryWarning() string {
 	case r.Limits.Compacted && r.Match == nil:
 		return "the topic is compacted, so it keeps only the last record of a key; to keep a history, use a topic with cleanup.policy=delete"
 	case !r.Limits.Compacted && r.Limits.Retention >= 0 && !chosen && r.TTL == 0:
-		return fmt.Sprintf("by default, the topic deletes records after %.4g days, also the beginning of a key's history; "+
-			"to keep them, run: chronik topic alter %s --config retention.ms=-1", r.Limits.Retention.Hours()/24, r.Topic.Name)
+		return RetentionWarning(r.Topic.Name, r.Limits.Retention)
 	}
 	return ""
+}
+
+// RetentionWarning is for a history that begins in a topic with the default retention.
+func RetentionWarning(topic string, retention time.Duration) string {
+	return fmt.Sprintf("by default, the topic deletes records after %.4g days, also the beginning of a key's history; "+
+		"to keep them, run: chronik topic alter %s --config retention.ms=-1", retention.Hours()/24, topic)
 }

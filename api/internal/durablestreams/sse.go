@@ -1,0 +1,128 @@
+package durablestreams
+
+import (
+	"bytes"
+	"encoding/base64"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+)
+
+// serveEvents sends each chunk as a data event and a control event. The protocol has no event for an error, so the
+// response then ends, and the client gets the error when it reconnects.
+//
+// The response does not end after a minute, as the protocol suggests, because the official Python client never reconnects.
+func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
+	if f.a.Reads.Draining() { // The official TypeScript client stops without an error after three short responses.
+		return problem.Errorf(problem.CodeShuttingDown, "the node is shutting down; retry at another node")
+	}
+	if err := f.next(false); err != nil {
+		return err
+	}
+	h := f.w.Header()
+	h["Content-Type"], h["Cache-Control"] = []string{response.TypeSSE}, []string{"no-store, no-cache, no-transform"}
+	h["X-Accel-Buffering"] = []string{"no"} // nginx
+	binary := !f.json && !strings.HasPrefix(mediaType(f.stream.ContentType), "text/")
+	if binary {
+		h["Stream-Sse-Data-Encoding"] = []string{"base64"}
+	}
+	start(out, http.StatusOK)
+	sentAt, upToDate := time.Time{}, false
+	send := func() {
+		out.Drain()
+		out.Release() // Thousands of waiting reads must not hold a buffer each.
+		out.Flush()
+		out.ClearDeadline()
+		sentAt = time.Now()
+	}
+	heartbeat := func() {
+		out.Acquire()
+		out.Buf.B = append(out.Buf.B, ":\n\n"...)
+		send()
+	}
+	for {
+		hadChunk := f.chunk != nil
+		if hadChunk || f.closed || f.upToDate && !upToDate {
+			out.Acquire()
+			out.Buf.B, upToDate = f.appendControl(f.appendData(out.Buf.B, binary), q.cursor), f.upToDate
+			f.dropChunk()
+			send()
+		} else if time.Since(sentAt) >= f.a.Heartbeat-f.a.Heartbeat/wakeups {
+			if !sentAt.IsZero() && f.a.Broker.TopicLimits(f.t.topic).ReadOnly != nil { // The address may have moved to the other cluster.
+				break
+			}
+			heartbeat()
+		}
+		if f.closed || out.Err != nil || f.a.Reads.Draining() {
+			break
+		}
+		var err error
+		if f.delay > 0 {
+			err = f.client.Throttle(f.r.Context(), out, f.delay, heartbeat)
+		}
+		if err == nil {
+			err = f.next(f.delay == 0 && (f.upToDate || !hadChunk))
+		}
+		if err != nil {
+			if f.r.Context().Err() == nil {
+				problem.Report(f.w, f.r, err)
+				middleware.NoteError(f.w, err)
+			}
+			break
+		}
+	}
+	out.Deadline() // for the end of the body
+	return nil
+}
+
+// appendData appends the data event of the chunk, if there is one.
+func (f *follower) appendData(b []byte, binary bool) []byte {
+	if f.chunk == nil {
+		return b
+	}
+	b = append(b, "event: data\ndata:"...)
+	switch {
+	case binary:
+		b = base64.StdEncoding.AppendEncode(b, f.chunk.B)
+	case f.json:
+		b = append(appendLines(append(b, '['), f.chunk.B), ']')
+	default:
+		b = appendLines(b, f.chunk.B)
+	}
+	return append(b, "\n\n"...)
+}
+
+// appendLines continues a data field. Every line end starts another field, so that no text can end the event.
+func appendLines(b, text []byte) []byte {
+	for {
+		if len(text) > 0 && text[0] == ' ' { // A client removes one space after the colon.
+			b = append(b, ' ')
+		}
+		i := bytes.IndexAny(text, "\r\n")
+		if i < 0 {
+			return append(b, text...)
+		}
+		b = append(append(b, text[:i]...), "\ndata:"...)
+		if bytes.HasPrefix(text[i:], []byte("\r\n")) {
+			i++
+		}
+		text = text[i+1:]
+	}
+}
+
+func (f *follower) appendControl(b []byte, cursor int64) []byte {
+	b = append(append(b, "event: control\ndata:{\"streamNextOffset\":\""...), f.at.String()...)
+	if f.closed {
+		b = append(b, `","streamClosed":true`...)
+	} else {
+		b = append(append(append(b, `","streamCursor":"`...), nextCursor(cursor)...), '"')
+	}
+	if f.upToDate {
+		b = append(b, `,"upToDate":true`...)
+	}
+	return append(b, "}\n\n"...)
+}
