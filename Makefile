@@ -33,7 +33,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade behavior test-root helm tools release release-check check-clean clean
 .PHONY: version packages image release-image registry-chart lint-workflows
-.PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk
+.PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk durable-streams
 
 # sources_with returns the packages that have a file named like $(1) with a line that matches $(2).
 sources_with = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE --include='$(1)' '$(2)' api kafka raft server storage test web))))
@@ -44,7 +44,7 @@ marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
 # Packages that only "make test-long" tests completely, and packages with targets of their own.
 MODEL      := ./test/servertest/internal/model
 LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance $(MODEL)
-OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./kafka/compat
+OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./test/durablestreams ./kafka/compat
 
 # The longest packages start first.
 TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./test/transactions ./storage/kv \
@@ -234,7 +234,7 @@ lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs s
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
 	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.9
-	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover test/durablestreams
 	web/typecheck/run
 
 lint-workflows: ## check the GitHub workflows with actionlint
@@ -270,6 +270,9 @@ sdk-check: build ## lint, type-check, test, package and install the Python and T
 
 sdk-scenarios: ## run the Python, TypeScript and Go clients through faults of real nodes (needs python3, npm, nginx)
 	CHRONIK_TEST_SDK=1 $(TEST) -count=1 -parallel 3 ./test/sdk
+
+durable-streams: ## run the conformance suite and the official clients of Durable Streams against three nodes (needs python3, npm, HAProxy)
+	CHRONIK_TEST_STREAMS=1 $(TEST) -count=1 -parallel 4 ./test/durablestreams
 
 sdk-gen: ## regenerate the generated code of the Python and TypeScript clients (needs python3, npm)
 	api/sdk/python/run generate

@@ -2268,8 +2268,6 @@ paths:
       tags: [streams]
       summary: Delete a stream
       description: Erases the stream's key, as `DELETE /v1/topics/{topic}/records` does. The name can then be used again.
-      parameters:
-        - {$ref: '#/components/parameters/AdminIdempotencyKey'}
       responses:
         '204':
           description: The stream was deleted.

@@ -117,6 +117,10 @@ func quotaRows() map[string]*charged {
 			"/v1/queues/workers/receive", `{"limit":2,"wait_ms":20000}`, bill{read: 202},
 		},
 
+		"PUT " + topic + "/streams/{name}":  {"/v1/topics/streams/streams/s", hundred(), bill{written: 101}},
+		"POST " + topic + "/streams/{name}": {"/v1/topics/streams/streams/j", `{"v":"` + hundred() + `"}`, bill{written: 109}},
+		"GET " + topic + "/streams/{name}":  {"/v1/topics/streams/streams/r", "", bill{read: 163}}, // with the headers of its record
+
 		"PUT /v1/queues/{queue}":        {"/v1/queues/new", `{"topics":["queued"]}`, bill{partitions: 3}}, // one is the dead-letter topic's
 		"POST /v1/topics":               {"", `{"name":"posted"}`, bill{partitions: 2}},
 		"PUT " + topic:                  {"/v1/topics/put", `{"partitions":3}`, bill{partitions: 3}},
@@ -131,6 +135,8 @@ func TestEveryRouteIsCharged(t *testing.T) {
 	t.Parallel()
 	n, l, admin := startLedger(t)
 	call(t, n, "PUT /v1/queues/workers", []byte(`{"topics":["r"]}`), asJSON, admin).want(http.StatusCreated)
+	call(t, n, "PUT /v1/topics/streams/streams/j", nil, asJSON, admin).want(http.StatusCreated)
+	call(t, n, "PUT /v1/topics/streams/streams/r", []byte(hundred()), admin).want(http.StatusCreated)
 	rows, routes := quotaRows(), api.RegisteredRoutes(t)
 	names := strings.NewReplacer("{topic}", "none", "{partition}", "0", "{node}", "9", "{", "", "}", "")
 	for route := range rows {

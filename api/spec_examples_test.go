@@ -138,7 +138,7 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"POST /v1/topics", "PUT /v1/topics/{topic}", "PATCH /v1/topics/{topic}", "POST /v1/topics/{topic}/partitions",
 		"POST /v1/topics/{topic}/partitions/{partition}/records", "POST /v1/topics/{topic}/records",
 		"POST /v1/topics/{topic}/batches", "PUT /v1/topics/{topic}/partitions/{partition}/fence",
-		"PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
+		"PUT /v1/topics/{topic}/streams/{name}", "PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
 		"PUT /v1/queues/{queue}", "POST " + job + "/deliver-now", "POST " + job + "/cancel", "POST " + job + "/resend",
 		"PUT /v1/schedules/{schedule}", "POST /v1/schedules/{schedule}/run", "POST /registry/subjects/{subject}/versions",
 		"PUT /v1/users/{user}", "PATCH /v1/users/{user}", "PUT /v1/users/{user}/password", "POST /v1/tokens", "POST /v1/acls",
@@ -208,10 +208,12 @@ func fill(path string, op described) string {
 	topic := "greetings"
 	if strings.Contains(path, "/keys") {
 		topic = "profiles"
+	} else if strings.Contains(path, "/streams") {
+		topic = "chats"
 	}
 	path = strings.NewReplacer("{topic}", topic, "{partition}", "0", "{key}", "u1", "{offset}", "0",
 		"{node}", "1", "{user}", "alice", "{group}", "workers", "{member}", "http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55",
-		"{queue}", "mailers", "{schedule}", "morning", "{mirror}", "old",
+		"{queue}", "mailers", "{schedule}", "morning", "{mirror}", "old", "{name}", "chat-1",
 		"{subject}", "greetings-value", "{version}", "latest", "/ids/{id}", "/ids/1").Replace(path)
 	if op.OperationID == "trimPartition" {
 		path += "?before=1"
@@ -246,7 +248,7 @@ func example(t *testing.T, op described) (mediaType, body string) {
 		return name, string(text)
 	}
 	if strings.HasPrefix(op.OperationID, "produceRecord") || op.OperationID == "putKey" ||
-		op.OperationID == "produceToPartition" {
+		op.OperationID == "produceToPartition" || op.OperationID == "createStream" || op.OperationID == "appendToStream" {
 		return "text/plain", "hello"
 	}
 	return "", ""

@@ -123,6 +123,7 @@ const (
 	NotEnoughBrokers            ErrorCode = "not_enough_brokers"
 	NotEnoughReplicas           ErrorCode = "not_enough_replicas"
 	NotFound                    ErrorCode = "not_found"
+	NotImplemented              ErrorCode = "not_implemented"
 	NotLeader                   ErrorCode = "not_leader"
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
@@ -156,6 +157,8 @@ const (
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
 	StreamClosed                ErrorCode = "stream_closed"
+	StreamMismatch              ErrorCode = "stream_mismatch"
+	StreamReplaced              ErrorCode = "stream_replaced"
 	Throttled                   ErrorCode = "throttled"
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
@@ -179,6 +182,7 @@ const (
 	UnknownRecord               ErrorCode = "unknown_record"
 	UnknownRestorePoint         ErrorCode = "unknown_restore_point"
 	UnknownSchedule             ErrorCode = "unknown_schedule"
+	UnknownStream               ErrorCode = "unknown_stream"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
 	UnknownUser                 ErrorCode = "unknown_user"
@@ -326,6 +330,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case NotFound:
 		return true
+	case NotImplemented:
+		return true
 	case NotLeader:
 		return true
 	case NotReady:
@@ -392,6 +398,10 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case StreamClosed:
 		return true
+	case StreamMismatch:
+		return true
+	case StreamReplaced:
+		return true
 	case Throttled:
 		return true
 	case TlsRequired:
@@ -437,6 +447,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownRestorePoint:
 		return true
 	case UnknownSchedule:
+		return true
+	case UnknownStream:
 		return true
 	case UnknownTopic:
 		return true
@@ -602,11 +614,13 @@ func (e ProblemOutcome) Valid() bool {
 
 // Defines values for SignedURLSpecOperation.
 const (
-	SignedURLSpecOperationFollow SignedURLSpecOperation = "follow"
-	SignedURLSpecOperationGetJob SignedURLSpecOperation = "get_job"
-	SignedURLSpecOperationGetKey SignedURLSpecOperation = "get_key"
-	SignedURLSpecOperationRead   SignedURLSpecOperation = "read"
-	SignedURLSpecOperationWrite  SignedURLSpecOperation = "write"
+	SignedURLSpecOperationFollow      SignedURLSpecOperation = "follow"
+	SignedURLSpecOperationGetJob      SignedURLSpecOperation = "get_job"
+	SignedURLSpecOperationGetKey      SignedURLSpecOperation = "get_key"
+	SignedURLSpecOperationRead        SignedURLSpecOperation = "read"
+	SignedURLSpecOperationReadStream  SignedURLSpecOperation = "read_stream"
+	SignedURLSpecOperationWrite       SignedURLSpecOperation = "write"
+	SignedURLSpecOperationWriteStream SignedURLSpecOperation = "write_stream"
 )
 
 // Valid indicates whether the value is a known member of the SignedURLSpecOperation enum.
@@ -620,7 +634,11 @@ func (e SignedURLSpecOperation) Valid() bool {
 		return true
 	case SignedURLSpecOperationRead:
 		return true
+	case SignedURLSpecOperationReadStream:
+		return true
 	case SignedURLSpecOperationWrite:
+		return true
+	case SignedURLSpecOperationWriteStream:
 		return true
 	default:
 		return false
@@ -4561,7 +4579,7 @@ type SignedURLSpec struct {
 	// Offset For `get_job`, the offset of the job's record.
 	Offset *int64 `json:"offset,omitempty"`
 
-	// Operation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error.
+	// Operation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error. `read_stream` allows reading and following the Durable Stream named `key`, and `write_stream` allows appending to it and closing it.
 	Operation *SignedURLSpecOperation `json:"operation,omitempty"`
 
 	// Partition Allow only this partition.
@@ -4583,7 +4601,7 @@ type SignedURLSpec struct {
 	Where *string `json:"where,omitempty"`
 }
 
-// SignedURLSpecOperation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error.
+// SignedURLSpecOperation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records. `get_job` allows waiting for the job at `partition` and `offset` in `queue`, and reading its state, progress, result and last error. `read_stream` allows reading and following the Durable Stream named `key`, and `write_stream` allows appending to it and closing it.
 type SignedURLSpecOperation string
 
 // SpreadMove defines model for SpreadMove.
@@ -5619,6 +5637,9 @@ type Problem429 = Problem
 
 // Problem500 An error, in the problem details format of RFC 9457.
 type Problem500 = Problem
+
+// Problem501 An error, in the problem details format of RFC 9457.
+type Problem501 = Problem
 
 // Problem503 An error, in the problem details format of RFC 9457.
 type Problem503 = Problem

@@ -87,6 +87,7 @@ const (
 	NotEnoughBrokers            ErrorCode = "not_enough_brokers"
 	NotEnoughReplicas           ErrorCode = "not_enough_replicas"
 	NotFound                    ErrorCode = "not_found"
+	NotImplemented              ErrorCode = "not_implemented"
 	NotLeader                   ErrorCode = "not_leader"
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
@@ -120,6 +121,8 @@ const (
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
 	StreamClosed                ErrorCode = "stream_closed"
+	StreamMismatch              ErrorCode = "stream_mismatch"
+	StreamReplaced              ErrorCode = "stream_replaced"
 	Throttled                   ErrorCode = "throttled"
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
@@ -143,6 +146,7 @@ const (
 	UnknownRecord               ErrorCode = "unknown_record"
 	UnknownRestorePoint         ErrorCode = "unknown_restore_point"
 	UnknownSchedule             ErrorCode = "unknown_schedule"
+	UnknownStream               ErrorCode = "unknown_stream"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
 	UnknownUser                 ErrorCode = "unknown_user"
@@ -290,6 +294,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case NotFound:
 		return true
+	case NotImplemented:
+		return true
 	case NotLeader:
 		return true
 	case NotReady:
@@ -356,6 +362,10 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case StreamClosed:
 		return true
+	case StreamMismatch:
+		return true
+	case StreamReplaced:
+		return true
 	case Throttled:
 		return true
 	case TlsRequired:
@@ -401,6 +411,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownRestorePoint:
 		return true
 	case UnknownSchedule:
+		return true
+	case UnknownStream:
 		return true
 	case UnknownTopic:
 		return true

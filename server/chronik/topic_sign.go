@@ -14,7 +14,7 @@ import (
 type TopicSignCmd struct {
 	Remote    `embed:""`
 	Name      string  `arg:"" name:"topic" help:"Name of the topic."`
-	Operation string  `name:"operation" default:"read" help:"What the URL allows: read, follow, get-key or write."`
+	Operation string  `name:"operation" default:"read" help:"What the URL allows: read, follow, get-key or write; for the Durable Stream that --key names, read-stream or write-stream."`
 	Partition *int32  `name:"partition" placeholder:"N" help:"Allow only this partition."`
 	Key       *string `name:"key" binary:"" placeholder:"KEY" help:"Allow only the records with this key, which must be UTF-8."`
 	Where     *string `name:"where" binary:"" placeholder:"EXPRESSION" help:"Allow only the records for which this CEL expression is true."`

@@ -12,7 +12,7 @@ import (
 // SignedURLSpec says what a signed URL allows. A nil field sets no restriction.
 type SignedURLSpec struct {
 	Topic     string  `json:"topic"`
-	Operation string  `json:"operation,omitempty"` // read (the default), follow, get_key, write or get_job
+	Operation string  `json:"operation,omitempty"` // read (the default), follow, get_key, write, get_job, read_stream or write_stream
 	Partition *int32  `json:"partition,omitempty"`
 	Key       *string `json:"key,omitempty"`
 	Where     *string `json:"where,omitempty"`

@@ -65,22 +65,33 @@ func (b *bench) idleFilteredQueues(ctx context.Context) error {
 	})
 }
 
-// besideIdle writes records that none of a node's readers selects, and the same to a node without readers. The rate is fixed,
-// because a saturated node wakes its readers once for many writes. Finally it writes one record for each reader.
+// besideIdle writes records that none of a node's readers selects, and the same to a node without readers. Finally it writes
+// one record for each reader.
 func (b *bench) besideIdle(ctx context.Context, name string, node *process, readers int) error {
+	none, err := b.startKeySet(ctx, "no-"+name, keySet{})
+	if err == nil {
+		err = b.compareWrites(name, node, none, loadPlan{Path: keyTopic + "/records?header=customer:other&key=order-{}", Modulo: writtenKeys})
+	}
+	if err != nil {
+		return err
+	}
+	const line = `{"key":"c%d","headers":[{"name":"customer","value":"c%[1]d"}],"json":{"customer":"c%[1]d","note":%q}}`
+	var lines []byte
+	for i := range readers {
+		lines = fmt.Appendf(lines, line+"\n", i, sseMarker)
+	}
+	return post(ctx, node, keyTopic+"/batches", "application/x-ndjson", lines)
+}
+
+// compareWrites measures the CPU per write to the path of a plan. The rate is fixed, because a saturated node wakes its readers
+// once for many writes.
+func (b *bench) compareWrites(name string, node, none *process, plan loadPlan) error {
 	period := 15 * time.Second // A median of short periods would hide periodic work, such as the heartbeats of streams.
 	if b.short {
 		period = b.length
 	}
-	none, err := b.startKeySet(ctx, "no-"+name, keySet{})
-	if err != nil {
-		return err
-	}
 	writer := func(side string, node *process) contender {
-		plan := loadPlan{
-			Address: node.address, Connections: 16, Rate: openLoopRate, Verify: succeeded,
-			Path: keyTopic + "/records?header=customer:other&key=order-{}", Modulo: writtenKeys, Type: "application/json",
-		}
+		plan.Address, plan.Connections, plan.Rate, plan.Verify, plan.Type = node.address, 16, openLoopRate, succeeded, "application/json"
 		body := fmt.Appendf(nil, `{"customer":"other","note":"%70s"}`, sseMarker)
 		return httpContender("keys/"+name+" "+side, node, plan, requestMaker(plan, body))
 	}
@@ -102,10 +113,5 @@ func (b *bench) besideIdle(ctx context.Context, name string, node *process, read
 	for i, c := range contenders {
 		b.add(c.metric+" cpu", cpu[i])
 	}
-	const line = `{"key":"c%d","headers":[{"name":"customer","value":"c%[1]d"}],"json":{"customer":"c%[1]d","note":%q}}`
-	var lines []byte
-	for i := range readers {
-		lines = fmt.Appendf(lines, line+"\n", i, sseMarker)
-	}
-	return post(ctx, node, keyTopic+"/batches", "application/x-ndjson", lines)
+	return nil
 }

@@ -63,6 +63,10 @@ func (b *bench) keys(ctx context.Context, before string) error {
 	add("keys/erase", func() error { return b.eraseOneKey(ctx) })
 	add("keys/purge", func() error { return b.purges(ctx) })
 	add("keys/expire", func() error { return b.expiringStreams(ctx) })
+	add("keys/durable-idle", func() error { return b.idleDurableStreams(ctx) })
+	add("keys/durable-append", func() error { return b.streamAppends(ctx, "keys/durable-append", b.scaled(10_000)) })
+	add("keys/durable-cold", func() error { return b.streamAppends(ctx, "keys/durable-cold", b.scaled(writtenKeys)) })
+	add("keys/durable-reference", func() error { return b.referenceStreams(ctx) })
 	add("keys/nats", func() error { return b.subjectHistories(ctx) })
 	return b.runWanted(ctx, servers{}, workloads)
 }

@@ -99,24 +99,32 @@ func (w keyWrite) requests(node *process) func(dst []byte, i int64) []byte {
 
 // conditionalAppends always writes the key that has waited longest, which is the worst case for a cache of recent keys.
 func (b *bench) conditionalAppends(ctx context.Context) error {
-	keys := b.scaled(writtenKeys)
 	var contenders []contender
 	for _, side := range []string{"conditional", "plain"} {
-		node, err := b.startKeySet(ctx, side, keySet{})
+		c, err := b.startKeyAppender(ctx, "keys/append "+side, side, b.scaled(writtenKeys), side == "conditional")
 		if err != nil {
 			return err
 		}
-		c := keyAppender("keys/append "+side, node, keys, side == "conditional")
-		for written := int64(0); written < keys; { // Each measured condition must find a record.
-			r, err := c.load(b.turnLength())
-			if err != nil {
-				return err
-			}
-			written += r.Requests
-		}
-		contenders = append(contenders, settling(ctx, c))
+		contenders = append(contenders, c)
 	}
 	return b.inTurns(ctx, contenders...)
+}
+
+// startKeyAppender starts a node and writes each key once, so that each measured condition finds a record.
+func (b *bench) startKeyAppender(ctx context.Context, metric, name string, keys int64, conditional bool) (contender, error) {
+	node, err := b.startKeySet(ctx, name, keySet{})
+	if err != nil {
+		return contender{}, err
+	}
+	c := keyAppender(metric, node, keys, conditional)
+	for written := int64(0); written < keys; {
+		r, err := c.load(b.turnLength())
+		if err != nil {
+			return c, err
+		}
+		written += r.Requests
+	}
+	return settling(ctx, c), nil
 }
 
 func keyAppender(metric string, node *process, keys int64, conditional bool) contender {

@@ -78,6 +78,7 @@ func goals() []goal {
 		keyIdleGoals(),
 		keyWriteGoals(),
 		keyEraseGoals(),
+		durableStreamGoals(),
 		sseGoals(),
 		pollGoals(),
 		ackGoals(),

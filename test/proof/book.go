@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -128,6 +129,9 @@ func (b *Book) touch(ctx context.Context, method, name string) {
 	if !ok || b.answered(&r, on, since) {
 		return
 	}
+	if b.allowsStreamState(on, since) {
+		return
+	}
 	d := debt{method: method, on: on, by: callers()}
 	if !r.later {
 		b.fail(d)
@@ -156,6 +160,15 @@ func (b *Book) answered(r *row, on auth.Resource, since int) bool {
 	return r.state && b.state > since ||
 		slices.ContainsFunc(r.ops, func(op auth.Operation) bool { return is(op, on) }) ||
 		slices.ContainsFunc(r.cluster, func(op auth.Operation) bool { return is(op, auth.TheCluster()) })
+}
+
+// allowsStreamState reports whether the caller looks up or updates the state of a Durable Stream. Every operation on a
+// stream does that, and returns none of those records. A forwarded write was authorized by the node that received it.
+func (b *Book) allowsStreamState(on auth.Resource, since int) bool {
+	stack := string(debug.Stack())
+	within := func(method string) bool { return strings.Contains(stack, "durablestreams.(*Adapter)."+method+"(") }
+	anyOperation := &row{ops: []auth.Operation{auth.Read, auth.Write, auth.Delete}}
+	return within("Serve") || (within("load") || within("execute")) && b.answered(anyOperation, on, since)
 }
 
 // settle looks for what was never asked, once no request is under way.

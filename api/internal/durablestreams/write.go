@@ -199,7 +199,7 @@ func (a *Adapter) setMessages(w http.ResponseWriter, r *http.Request, t *target,
 func (a *Adapter) store(w http.ResponseWriter, r *http.Request, t *target, c *change, account quota.Account) (out outcome, err error) {
 	cost := 0
 	for _, message := range c.messages {
-		cost += len(t.name) + len(message)
+		cost += quota.RecordBytes([]byte(t.name), message, nil)
 	}
 	account.Charge(auth.ProducerByteRate, cost)
 	unknown := false

@@ -82,6 +82,7 @@ func (r *run) verifyBackups(kind string, saved []savedBackup) {
 		r.wait(0)
 		r.verifyLeases(where, c, check.required)
 		r.verifyCopiedChats(where, c, b.began)
+		r.verifyAnswer(where, c, b.began)
 		r.verifyKeyReads(where, c, table, leases, orders)
 		r.retryRestored(where, c, check)
 		r.verifyQueue(where, c, r.jobs.inBackup(b))

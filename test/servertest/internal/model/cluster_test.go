@@ -208,7 +208,12 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 	return all(
 		servertest.WithTuning(tuning),
 		servertest.WithMutation(mutations()[r.plan.mutation].broker),
-		servertest.WithAPIDeps(func(d *api.Deps) { d.StoresAfterFailure = r.plan.mutation == storesAfterFailure }),
+		servertest.WithAPIDeps(func(d *api.Deps) {
+			d.StoresAfterFailure = r.plan.mutation == storesAfterFailure
+			if r.plan.mutation == retriesWithoutKey {
+				d.StreamPeers = keylessRetries{d.StreamPeers}
+			}
+		}),
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.RetentionCheckInterval, cfg.TransactionMaxTimeout = 80*time.Millisecond, transactionTimeout
@@ -229,6 +234,7 @@ func (r *run) optionalTopics() (specs []server.TopicSpec) {
 	}
 	add("job-control", tasks, taskPartitions)
 	add("job-control", deadTasks, 1)
+	add("durable-stream", answers, 2)
 	add("growth", growing, 1)
 	add("group-trim", overtaken, overtakenPartitions)
 	add("rate-limit", limitedJobs, limitedPartitions)

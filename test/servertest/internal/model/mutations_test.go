@@ -57,6 +57,7 @@ func mutations() map[string]mutation {
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 
 		"outlives-term":    {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},
+		retriesWithoutKey:  {operations: "durable-stream", faults: "crash", violation: "applied twice in a stream"},
 		storesAfterFailure: {operations: "slow-upload", faults: "full-disk,lose-two", violation: "upload out of order"},
 
 		"hands-over-no-locks": {Mutation: queue.Mutation{HandsOverNoLocks: true}, operations: "queue", faults: rollingRestartFault, violation: "started twice"},

@@ -37,6 +37,7 @@ func operations() map[string]operation {
 		"group-offsets":     {1, groupCommits},
 		"keys":              {4, keyClients},
 		"erase":             {3, chatClients},
+		"durable-stream":    {4, answerClients},
 		"large-rows":        {3, largeRows},
 		"kafka-produce":     {1, kafkaProduces},
 		"kafka-transaction": {3, kafkaTransactions},

@@ -53,6 +53,7 @@ type run struct {
 	orders    orderModel
 	leases    leaseModel
 	chats     chatModel
+	answers   answerModel
 	running   runningModel
 	results   resultModel
 

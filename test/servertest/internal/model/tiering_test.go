@@ -21,7 +21,7 @@ const outageEffect = 6 * time.Second
 // tieringConfigs tiers events, and most other topics that are not compacted. The checks of resized search the disks.
 func (r *run) tieringConfigs(topic string) map[string]string {
 	rng := r.plan.random("tier " + topic)
-	if !r.uses("tiering") || topic != events && (!slices.Contains([]string{expiring, feed, jobs, deadJobs, orders, chats}, topic) || rng.IntN(4) == 0) {
+	if !r.uses("tiering") || topic != events && (!slices.Contains([]string{expiring, feed, jobs, deadJobs, orders, chats, answers}, topic) || rng.IntN(4) == 0) {
 		return nil
 	}
 	// The size limit also works on a node that was down during a clock jump, and so distrusts its clock.

@@ -130,6 +130,7 @@ func (r *run) verifyReplicas() {
 		r.wait(0)
 		r.verifyLeases(where, r.cluster.client, check.required)
 		r.verifyChats(where)
+		r.verifyAnswer(where, r.cluster.client, time.Now())
 		r.verifyKeyReads(where, r.cluster.client, table, leases, orders)
 		previous = s
 	}

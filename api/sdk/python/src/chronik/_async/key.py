@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .keys import AsyncKeys
     from .transport import AsyncTransport, OnError
 
-Operation = Literal["read", "follow", "get_key", "write"]
+Operation = Literal["read", "follow", "get_key", "write", "read_stream", "write_stream"]
 
 
 class _RequestOptions(TypedDict, total=False):
