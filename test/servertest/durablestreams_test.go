@@ -69,21 +69,20 @@ func shortHeartbeat() Option {
 func TestDurableStreamIsAKey(t *testing.T) {
 	parallel(t)
 	const native = "POST /v1/topics/t/records?key=s"
-	c := StartCluster(t, 3, NoSync())
+	c := StartCluster(t, 3)
 	exchangeAll(t, c.Nodes, []exchange{
 		{putStream, "[1,", jsonType, 400, "invalid_json"},
 		{putStream, "", "Stream-Forked-From: /other", 501, "not_implemented"},
-		{"PUT /v1/topics/t/streams/__ds/subscriptions/a", "", "", 501, "not_implemented"},
+		{"PUT /v1/topics/t/streams/__ds%2Fsubscriptions%2Fa", "", "", 501, "not_implemented"},
 		{putStream + "?dry_run=true", "", wrong, 400, "no dry run"},
 		{"GET /v1/topics/t", "", "", 404, "unknown_topic"},
 		{"PUT /v1/topics/t/streams/a%2Fb", "x", "Content-Type: text/html", 201, ""},
 		{"GET /v1/topics/t", "", "", 200, `"retention.ms"`},
-		{"GET /v1/topics/t/streams/a/b", "", wrong, 200, "x"},
 		{"PUT /v1/topics/table/keys/k", "v", "", 201, ""},
 		{"PUT /v1/topics/table/streams/s", "", "", 400, "compacted"},
 		{native, "0", "", 201, ""},
 		{getStream, "", "", 404, "unknown_stream"},
-		{putStream, `[1, {"n": 12345678901234567890}]`, jsonType, 201, ""},
+		{putStream, `[1, {"n": 12345678901234567890}]`, jsonType + "|" + verbatim, 201, ""},
 		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1", 204, ""},
 		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1", 204, ""},
 		{postStream, "3", jsonType + "|Idempotency-Key: once", 422, "idempotency_mismatch"},
@@ -116,14 +115,15 @@ func TestDurableStreamIsAKey(t *testing.T) {
 	if a := call(t, n, postStream, "5", asProducer("p", 3)...).want(t, http.StatusConflict); a.Header.Get("Producer-Expected-Seq") != "3" {
 		t.Errorf("the headers are %v", a.Header)
 	}
-	if h := call(t, n, "GET /v1/topics/t/streams/a%2Fb", "").Header; !strings.Contains(h.Get("Content-Security-Policy"), "sandbox") {
-		t.Errorf("a page can run scripts: %v", h)
+	resp, page, err := httpcall.Do(http.DefaultClient, httpcall.New(t.Context(), "GET "+n.URL+"/v1/topics/t/streams/a/b", nil))
+	if err != nil || string(page) != "x" || !strings.Contains(resp.Header.Get("Content-Security-Policy"), "sandbox") {
+		t.Errorf("a page is missing or can run scripts: %v, %v", resp, err)
 	}
 }
 
 func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 	parallel(t)
-	old := Start(t, NoSync(), shortHeartbeat())
+	old := Start(t, shortHeartbeat())
 	kept, dir := nextOffset(call(t, old, putStream, "1", jsonType)), takeForRewind(t, old)
 	lost := nextOffset(call(t, old, postStream, "2", jsonType))
 	n := restoreForRewind(t, dir)
@@ -160,7 +160,7 @@ func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 func TestDurableStreamReadsExtendTheTTL(t *testing.T) {
 	parallel(t)
 	clock, advance := movableClock()
-	n := Start(t, clock, NoSync(), shortHeartbeat())
+	n := Start(t, clock, shortHeartbeat())
 	create(t, n, `{"name":"t","partitions":1}`)
 	wantText(t, call(t, n, putStream, "", "Stream-TTL: 99999999"), http.StatusBadRequest, "retention.ms")
 	if a := call(t, n, putStream+"2", "").want(t, http.StatusCreated); !strings.Contains(a.Header.Get("Log-Warning"), "7 days") {
@@ -193,7 +193,7 @@ func TestDurableStreamReadsExtendTheTTL(t *testing.T) {
 // The official producer fills a request to over 1 MiB, and the official reader may send only one request.
 func TestDurableStreamTakesLargeRequests(t *testing.T) {
 	parallel(t)
-	c := StartCluster(t, 2, NoSync())
+	c := StartCluster(t, 2)
 	batch, text := strings.Repeat(`{"token":"a few words"},`, 50_000)+"0", strings.Repeat("€", 1<<20)
 	call(t, c.Nodes[0], putStream, "", jsonType).want(t, http.StatusCreated)
 	for i, n := range c.Nodes {
@@ -222,7 +222,7 @@ func (p *lossyPeers) Send(ctx context.Context, node server.NodeID, request []byt
 //test:race
 func TestDurableStreamResolvesUnknownOutcomes(t *testing.T) {
 	parallel(t)
-	c := StartCluster(t, 3, NoSync(), WithAPIDeps(func(d *api.Deps) { d.StreamPeers = &lossyPeers{StreamPeers: d.StreamPeers} }))
+	c := StartCluster(t, 3, WithAPIDeps(func(d *api.Deps) { d.StreamPeers = &lossyPeers{StreamPeers: d.StreamPeers} }))
 	call(t, c.Nodes[0], putStream, "", jsonType)
 	const each = 30
 	var writers sync.WaitGroup
@@ -265,7 +265,7 @@ func TestDurableStreamResolvesUnknownOutcomes(t *testing.T) {
 
 func TestDurableStreamAccess(t *testing.T) {
 	parallel(t)
-	n := Start(t, NoSync(), WithSecret(t), WithEnforced())
+	n := Start(t, WithSecret(t), WithEnforced())
 	admin, writer, reader := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("writer"), "Authorization: "+n.Login("reader")
 	acl := func(user, operation string) string {
 		return fmt.Sprintf(`{"principal":"User:%s","operation":%q,"type":"topic","name":"t"}`, user, operation)

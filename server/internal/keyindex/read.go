@@ -110,6 +110,7 @@ func (r *keyRead) add() {
 	rec := r.record
 	partition.HideIdempotency(&r.header, &rec)
 	r.builder.Reset(rec.Offset, r.header.LeaderEpoch)
+	r.builder.AddAttributes(r.header.Attributes & record.MarkStream) // It decides which of the record's headers count.
 	r.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 	r.out, r.written = r.builder.Build(r.out), rec.Offset+1
 }
