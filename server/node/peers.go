@@ -170,6 +170,15 @@ type streamPeers struct {
 	handler atomic.Pointer[forward.ServeFunc] // nil until the API is served
 }
 
+// Send fails with server.ErrNoLeader if the request has not reached the node's API.
+func (p *streamPeers) Send(ctx context.Context, node server.NodeID, request []byte) ([]byte, error) {
+	response, err := p.peerMethod.Send(ctx, node, request)
+	if errors.Is(err, forward.ErrUnreachable) && !errors.Is(err, peer.ErrLost) {
+		err = fmt.Errorf("%w: %v", server.ErrNoLeader, err)
+	}
+	return response, err
+}
+
 func (p *streamPeers) Handle(serve func(context.Context, []byte) ([]byte, error)) {
 	p.handler.Store((*forward.ServeFunc)(&serve))
 }

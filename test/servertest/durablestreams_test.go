@@ -83,8 +83,8 @@ func TestDurableStreamIsAKey(t *testing.T) {
 		{native, "0", "", 201, ""},
 		{getStream, "", "", 404, "unknown_stream"},
 		{putStream, `[1, {"n": 12345678901234567890}]`, jsonType + "|" + verbatim, 201, ""},
-		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1", 204, ""},
-		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1", 204, ""},
+		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1|" + verbatim, 204, ""},
+		{postStream, "2", jsonType + "|Idempotency-Key: once|Stream-Seq: 1|" + verbatim, 204, ""},
 		{postStream, "3", jsonType + "|Idempotency-Key: once", 422, "idempotency_mismatch"},
 		{"GET /v1/topics/t/records?key=s&format=value", "", "", 200, "0\n1\n{\"n\": 12345678901234567890}\n2\n"},
 	})

@@ -18,9 +18,9 @@ const executeTries = 5
 
 // execute applies a change after this node's earlier changes of the same stream.
 func (a *Adapter) execute(ctx context.Context, t *target, c *change) (out outcome, err error) {
-	arrived := time.Now()
-	defer a.turns.take(ctx, t.id())()
-	if ctx.Err() != nil || time.Since(arrived) > a.Writer.Timeout {
+	release, waited := a.turns.take(ctx, t.id())
+	defer release()
+	if waited > 0 && ctx.Err() != nil || waited > a.Writer.Timeout {
 		return out, problem.Errorf(problem.CodeThrottled, "timed out waiting for the stream's earlier writes; send more messages in each request")
 	}
 	s := a.cache.get(t, a.Broker.TopicLimits(t.topic).Takeovers.Latest())
@@ -107,7 +107,7 @@ type turns struct {
 }
 
 // take waits for the stream's earlier writes, each of which has a timeout.
-func (t *turns) take(ctx context.Context, id streamID) (release func()) {
+func (t *turns) take(ctx context.Context, id streamID) (release func(), waited time.Duration) {
 	own := make(chan struct{})
 	t.mu.Lock()
 	if t.last == nil {
@@ -118,7 +118,9 @@ func (t *turns) take(ctx context.Context, id streamID) (release func()) {
 	t.mu.Unlock()
 	if earlier != nil {
 		http1.Leave(ctx)
+		began := time.Now()
 		<-earlier
+		waited = time.Since(began)
 	}
 	return func() {
 		t.mu.Lock()
@@ -127,5 +129,5 @@ func (t *turns) take(ctx context.Context, id streamID) (release func()) {
 			delete(t.last, id)
 		}
 		close(own)
-	}
+	}, waited
 }

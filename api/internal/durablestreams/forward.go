@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// Peers calls Adapter.Serve on another node.
+// Peers calls Adapter.Serve on another node. The error is server.ErrNoLeader only if nothing was executed.
 type Peers interface {
 	Send(ctx context.Context, node server.NodeID, request []byte) (response []byte, err error)
 }
@@ -36,12 +37,7 @@ type reply struct {
 // submit makes one attempt to execute a change at the leader of the key's partition. Conditional appends from
 // several nodes would be correct too, but a busy writer at the leader would win every conflict.
 func (a *Adapter) submit(ctx context.Context, t *target, c *change) (outcome, error) {
-	placed, err := a.Broker.PlaceKey(t.topic.Name, []byte(t.name))
-	if err != nil {
-		return outcome{}, err
-	}
-	p := placed.Partitions[len(placed.Partitions)-1]
-	leader, err := a.Broker.Leader(t.topic.Name, p)
+	p, leader, err := a.leaderOf(t)
 	switch {
 	case err != nil:
 		return outcome{}, err
@@ -52,6 +48,17 @@ func (a *Adapter) submit(ctx context.Context, t *target, c *change) (outcome, er
 	out, err := a.forward(ctx, leader.Node, t, c)
 	endSpan(err)
 	return out, err
+}
+
+// leaderOf returns the current partition of a stream's key, and its leader.
+func (a *Adapter) leaderOf(t *target) (p int32, leader server.Leader, err error) {
+	placed, err := a.Broker.PlaceKey(t.topic.Name, []byte(t.name))
+	if err != nil {
+		return 0, leader, err
+	}
+	p = placed.Partitions[len(placed.Partitions)-1]
+	leader, err = a.Broker.Leader(t.topic.Name, p)
+	return p, leader, err
 }
 
 func (a *Adapter) forward(ctx context.Context, node server.NodeID, t *target, c *change) (outcome, error) {
@@ -76,7 +83,9 @@ func (a *Adapter) forward(ctx context.Context, node server.NodeID, t *target, c 
 	if err == nil {
 		err = json.Unmarshal(message, &r)
 	}
-	if err != nil {
+	if errors.Is(err, server.ErrNoLeader) {
+		return outcome{}, err
+	} else if err != nil {
 		return outcome{}, fmt.Errorf("%w: node %d did not respond: %v", server.ErrOutcomeUnknown, node, err)
 	}
 	if p := r.Problem; p != nil {

@@ -51,6 +51,7 @@ type change struct {
 	Owner          partition.Owner
 	BodyHash       [16]byte
 
+	once     bool // it has no IdempotencyKey although it needs one for a retry
 	body     []byte
 	messages [][]byte // the parts of body that become records
 }

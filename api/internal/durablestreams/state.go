@@ -35,8 +35,9 @@ const beginning, end = -1, -2
 // String returns the protocol's offset, which sorts as the record's offset does.
 func (p position) String() string {
 	const zeros = "0000000000000000" // server.MaxOffset has as many digits
-	offset := strconv.FormatInt(p.Offset+1, 10)
-	return zeros[min(len(offset), len(zeros)):] + offset + "_" + strconv.FormatUint(uint64(p.Timestamp), 10)
+	var room [64]byte
+	b := strconv.AppendInt(append(room[:0], zeros...), p.Offset+1, 10)
+	return string(strconv.AppendUint(append(b[len(b)-len(zeros):], '_'), uint64(p.Timestamp), 10))
 }
 
 func parsePosition(text string) (position, error) {

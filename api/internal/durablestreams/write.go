@@ -142,12 +142,25 @@ func (a *Adapter) Append(w http.ResponseWriter, r *http.Request) error {
 		return problem.Errorf(problem.CodeBadRequest, "the array is empty; send at least one message")
 	case c.IdempotencyKey != "":
 		c.BodyHash = write.BodyHash(fmt.Appendf(nil, "%q %q %t", t.name, c.Seq, c.Close), body, nil, -1)
+	case c.Producer == nil && a.onlyReplica(t):
+		c.once = true
 	case c.Producer == nil:
 		c.IdempotencyKey = rand.Text()
 	}
-	c.Owner = a.Broker.KeyOwner(user)
+	if c.IdempotencyKey != "" {
+		c.Owner = a.Broker.KeyOwner(user)
+	}
 	out, err := a.store(w, r, t, c, account)
 	return respondToAppend(w, c, out, err)
+}
+
+// onlyReplica reports whether no other node stores the stream, so that no failover can make an outcome unknown.
+func (a *Adapter) onlyReplica(t *target) bool {
+	if t.topic.ReplicationFactor > 1 {
+		return false
+	}
+	_, leader, err := a.leaderOf(t)
+	return err == nil && leader.Here && !a.Broker.TopicLimits(t.topic).KeysMoved
 }
 
 func respondToAppend(w http.ResponseWriter, c *change, out outcome, err error) error {
@@ -195,17 +208,21 @@ func (a *Adapter) setMessages(w http.ResponseWriter, r *http.Request, t *target,
 	return err
 }
 
-// store executes a change through failovers. Every change is idempotent, so a further attempt resolves an unknown outcome.
+// store executes a change through failovers. A further attempt resolves an unknown outcome.
 func (a *Adapter) store(w http.ResponseWriter, r *http.Request, t *target, c *change, account quota.Account) (out outcome, err error) {
 	cost := 0
 	for _, message := range c.messages {
-		cost += quota.RecordBytes([]byte(t.name), message, nil)
+		cost += len(t.name) + len(message)
 	}
 	account.Charge(auth.ProducerByteRate, cost)
 	unknown := false
 	err = a.retry(w, r, c.Producer != nil, func() (err error) {
 		out, err = a.submit(r.Context(), t, c)
 		unknown = unknown || err != nil && problem.OutcomeOf(err) == problem.Unknown
+		if unknown && c.once {
+			p, _ := problem.From(err)
+			return problem.Errorf(problem.CodeOutcomeLost, "%s", p.Detail) // This code ends the retries.
+		}
 		return err
 	})
 	if err != nil && unknown && !out.Decided {

@@ -130,6 +130,11 @@ func (r *Reader) checkStream(ctx context.Context, ps *partitionState, batches []
 	if ps.homes == nil || len(batches) == 0 || !r.engine.Broker.TopicLimits(ps.topic).Erases {
 		return nil
 	}
+	known := ps.streams[ps.partition]
+	fresh := known != nil && known.from <= ps.next && r.engine.Now().Sub(known.at) < streamMaxAge
+	if fresh && r.follow == nil && ps.offsets.HighWatermark <= known.HighWatermark { // no batch is newer than the state
+		return nil
+	}
 	var hasRecords, changes bool
 	var end int64
 	for len(batches) > 0 {
@@ -142,8 +147,7 @@ func (r *Reader) checkStream(ctx context.Context, ps *partitionState, batches []
 		mayClose := mayHaveKey && h.Attributes&record.MarkStream != 0 && (opaque || bytes.Contains(batch, []byte(partition.ClosedHeader)))
 		hasRecords, changes, end = hasRecords || mayHaveKey, changes || mayClose || h.Control(), h.NextOffset()
 	}
-	known := ps.streams[ps.partition]
-	current := known != nil && known.from <= ps.next && end <= known.HighWatermark && r.engine.Now().Sub(known.at) < streamMaxAge
+	current := fresh && end <= known.HighWatermark
 	// A follower that is at the end has all later markers in its batches.
 	following := r.follow != nil && !r.follow.outdated && !changes && end >= ps.offsets.HighWatermark
 	if !hasRecords || current || following {

@@ -24,12 +24,12 @@ type fetcher struct {
 	part     [record.HeaderLen + partBytes]byte
 }
 
-// fetch sets l.record and l.header, unless the log no longer has the record or it is hidden. With ahead > 0,
-// it reads that many bytes for the hits that follow.
+// fetch sets l.record and l.header, unless the log no longer has the record or it is hidden. If it has to read the
+// record's batch, it reads up to ahead bytes for the hits that follow.
 func (l *lookup) fetch(ctx context.Context, h hit, ahead int) (found bool, err error) {
 	if !l.buffered.has(h.offset) {
 		l.buffered = span{}
-		if ahead == 0 && h.position != 0 && l.fetchPart(h) {
+		if h.position != 0 && l.fetchPart(h) {
 			return true, nil
 		}
 		if err := l.load(ctx, h.offset, ahead); err != nil {

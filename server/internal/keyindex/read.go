@@ -3,6 +3,7 @@ package keyindex
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -13,8 +14,9 @@ const (
 	smallGapBytes, recentGapBytes = 8 << 20, 128 << 20
 	// maxLoads limits the reads of whole batches, and so the time, of one Read.
 	maxLoads = 16
-	// If denseHits hits are within denseOffsets offsets, reading denseBytes is cheaper than reading each record.
-	denseHits, denseOffsets, denseBytes = 16, 256, 64 << 10
+	// If denseHits hits are within denseOffsets offsets, reading denseBytes is cheaper than reading each record's batch.
+	// Within adjacentOffsets, it is also cheaper than reading only the records.
+	denseHits, denseOffsets, adjacentOffsets, denseBytes = 16, 256, 64, 64 << 10
 )
 
 // Query selects the records of a key between two offsets.
@@ -88,12 +90,15 @@ func (r *keyRead) readRun(ctx context.Context, part run) error {
 		if i+denseHits < len(r.hits) && r.hits[i+denseHits].offset-h.offset <= denseOffsets {
 			ahead = denseBytes
 		}
+		if ahead > 0 && r.hits[i+denseHits].offset-h.offset <= adjacentOffsets {
+			h.position = 0
+		}
 		found, err := r.fetch(ctx, h, ahead)
 		if err != nil {
 			return err
 		}
 		if found && r.hasKey(r.Key) {
-			r.add()
+			r.add(more)
 		}
 		r.From = h.offset + 1
 	}
@@ -103,7 +108,8 @@ func (r *keyRead) readRun(ctx context.Context, part run) error {
 	return nil
 }
 
-func (r *keyRead) add() {
+// add appends the fetched record. long means that the key has more records than one search of the index returns.
+func (r *keyRead) add(long bool) {
 	if r.builder == nil {
 		r.builder = record.NewBuilder(record.CodecNone)
 	}
@@ -112,5 +118,8 @@ func (r *keyRead) add() {
 	r.builder.Reset(rec.Offset, r.header.LeaderEpoch)
 	r.builder.AddAttributes(r.header.Attributes & record.MarkStream) // It decides which of the record's headers count.
 	r.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
+	if size := r.builder.Len(); long && cap(r.out)-len(r.out) < size { // Growing in steps would copy the result several times.
+		r.out = slices.Grow(r.out, max(r.MaxBytes-len(r.out), 0)+2*size)
+	}
 	r.out, r.written = r.builder.Build(r.out), rec.Offset+1
 }
