@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from .keys import Keys
     from .transport import OnError, Transport
 
-Operation = Literal["read", "follow", "get_key", "write"]
+Operation = Literal["read", "follow", "get_key", "write", "read_stream", "write_stream"]
 
 
 class _RequestOptions(TypedDict, total=False):
