@@ -40,6 +40,7 @@ var runBy = map[string]string{
 	"test/realrun":                   "realrun",
 	"test/released":                  "test behavior",
 	"test/released/apicheck":         "api-check",
+	"test/durablestreams":            "durable-streams",
 	"test/sdk":                       "sdk-scenarios",
 	"test/servertest":                "test test-long",
 	"test/servertest/internal/model": "model",

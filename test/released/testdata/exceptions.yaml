@@ -196,6 +196,18 @@
     - "storage/segment: Segment.Survey: new exported name"
     - "storage/segment: Segment.Suspect: new exported name"
 
+- reason: Package node connects the Durable Streams adapter of package api to its peers and to the fast path, and the adapter appends through package partition.
+  changes:
+    - "api: AppendsToStream: new exported name"
+    - "api: Deps.StreamPeers: new exported name"
+    - "api: StreamPeers: new exported name"
+    - "api: StreamPeers.Handle: new exported name"
+    - "api: StreamPeers.Send: new exported name"
+    - "server/forward: MethodDurableStreams: new exported name"
+    - "server/partition: KeyDecidedAt: new exported name"
+    - "server/partition: MaxDecidedBytes: new exported name"
+    - "server/partition: StateHeader: new exported name"
+
 - reason: Packages api, node and telemetry report and recover damage through the broker.
   changes:
     - "api: CodeRecordLost: new exported name"
