@@ -87,7 +87,7 @@ func (w *worker) checkAnswerStatus(res *response) {
 
 // readAnswer reads from a position on. A response without "live" must have what was acknowledged before a time.
 func (w *worker) readAnswer(ctx context.Context, from *client, query string, position int, known time.Time) (res *response, messages []string, err error) {
-	res = from.send(ctx, w.anyNode(), "GET "+answerPath+query, "")
+	res = from.send(ctx, 1+w.rng.Int32N(int32(len(from.httpAddrs))), "GET "+answerPath+query, "")
 	w.checkAnswerStatus(res)
 	if res.status == 204 {
 		return res, nil, nil
