@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"iter"
 	"net/http"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/api/internal/durablestreams"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -31,6 +34,9 @@ func AppendsToStream(r *http.Request) bool {
 	return ok && r.Method == http.MethodPost
 }
 
+// isStreamProducer reports whether r is from a producer of the Durable Streams protocol, which drops a request that gets 429.
+func isStreamProducer(r *http.Request) bool { return r.Header["Producer-Id"] != nil }
+
 // newStreams returns nil if the broker lacks a method that the adapter needs.
 func (s *Server) newStreams(peers StreamPeers) *durablestreams.Adapter {
 	b, ok := s.broker.(durablestreams.Broker)
@@ -40,6 +46,7 @@ func (s *Server) newStreams(peers StreamPeers) *durablestreams.Adapter {
 	a := &durablestreams.Adapter{
 		Broker: b, Host: streamHost{s}, Writer: &s.writer, Reads: s.reads, Tracer: s.tracer,
 		ClusterTime: s.clusterTime, Heartbeat: s.limits.Heartbeat, MaxBodyBytes: s.limits.MaxBatchBytes,
+		Batches: semaphore.NewWeighted(durablestreams.BatchBytes),
 	}
 	if peers != nil {
 		a.Peers = peers
@@ -83,15 +90,17 @@ func (h streamHost) AuthorizeExpiry(w http.ResponseWriter, t server.Topic) error
 	return h.s.authorizeExpiry(middleware.Identity(w), t.Name, h.s.broker.TopicLimits(t))
 }
 
-func (h streamHost) Validate(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte, values [][]byte) error {
+func (h streamHost) Validate(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte, values iter.Seq[[]byte]) error {
 	limits := h.s.broker.TopicLimits(t)
 	if !limits.Validation.Enabled() {
 		return nil
 	}
 	to := write.Request{Topic: t, Limits: limits, Schemas: h.s.newSchemas(r.Context(), w)}
-	for _, value := range values {
+	for value := range values {
 		if err := to.ApplySchemas(&recordjson.Record{Key: key, Value: value}); err != nil {
-			return err
+			p, _ := problem.From(err)
+			return &problem.Error{Code: p.Code, Cause: err, Detail: "the topic validates its records, and a stream cannot encode messages " +
+				"with the parameter schema; use another topic, or append encoded bytes. The validation has failed with: " + p.Detail}
 		}
 	}
 	return nil

@@ -25,6 +25,7 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	method, pattern := rt.split()
 	spec := middleware.Spec{
 		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.authz.Guard(rt.access), IsStream: rt.input.isStream,
+		WaitsForRoom: rt.input.waitsForRoom,
 	}
 	reads := method == http.MethodGet || method == http.MethodHead
 	if !reads {

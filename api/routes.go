@@ -77,7 +77,7 @@ func (s *Server) routes() []route {
 		// A worker that sends a result beyond its limit must still be able to accept the job.
 		workerBody = raw.upTo(max(s.limits.MaxBatchBytes, s.limits.MaxControlBytes)).retried(leased)
 		selection  = optionalBody[selectionJSON]().retried(replayed)
-		streamBody = input{maxBody: s.limits.MaxBatchBytes, appends: true, retry: deduplicated}
+		streamBody = input{maxBody: s.limits.MaxBatchBytes, waitsForRoom: isStreamProducer, appends: true, retry: deduplicated}
 		restores   = raw.upTo(maxRestoreBytes)
 	)
 	return []route{

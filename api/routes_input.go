@@ -21,8 +21,9 @@ import (
 
 // input says what a route accepts. The zero value leaves all checks to the handler.
 type input struct {
-	maxBody  int64                    // of a change; 0: Limits.MaxControlBytes
-	isStream func(*http.Request) bool // reports whether the body has no size limit
+	maxBody      int64                    // of a change; 0: Limits.MaxControlBytes
+	isStream     func(*http.Request) bool // reports whether the body has no size limit
+	waitsForRoom func(*http.Request) bool // see middleware.Spec
 	// appends means that the route appends records. Its writes are not tracked, because each
 	// append has an outcome of its own, which is unknown once it is staged or forwarded.
 	appends bool

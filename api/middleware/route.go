@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chroniklog/chronik/server/http1"
 )
 
 // StreamCharge is what a body without end is charged at once: a few lines and
@@ -44,6 +46,8 @@ type Spec struct {
 	StreamType string
 	// IsStream, unless nil, reports whether a body of any other type has no end either.
 	IsStream func(*http.Request) bool
+	// WaitsForRoom, unless nil, reports whether a request waits up to Config.BodyTimeout for its admission.
+	WaitsForRoom func(*http.Request) bool
 	// Untraced routes make no spans: health and metrics.
 	Untraced bool
 	// Allow judges who sends the request, before any of its body is read. Nil:
@@ -132,7 +136,7 @@ func (rt *Route) admit(resp *Response, r *http.Request) error {
 		charge = 0
 	}
 	if charge > 0 {
-		if err := c.admission.acquire(charge); err != nil {
+		if err := rt.acquire(r, charge); err != nil {
 			return err
 		}
 		resp.held = charge
@@ -161,6 +165,23 @@ func (rt *Route) admit(resp *Response, r *http.Request) error {
 		r.ContentLength = -1
 	}
 	return nil
+}
+
+// acquire reserves room for a body. A request that waits holds none of it, because its body is still in the socket.
+func (rt *Route) acquire(r *http.Request, n int64) error {
+	c := rt.chain
+	if rt.spec.WaitsForRoom == nil || !rt.spec.WaitsForRoom(r) {
+		return c.admission.acquire(n)
+	}
+	const pause = leastWait / 5
+	for waited := time.Duration(0); waited < c.cfg.BodyTimeout && r.Context().Err() == nil; waited += pause {
+		if c.admission.offer(n, max(c.admission.limit, n)) {
+			return nil
+		}
+		http1.Leave(r.Context())
+		time.Sleep(pause)
+	}
+	return c.admission.acquire(n)
 }
 
 // conditions takes the codings out of the ETags that a client sends back, so that

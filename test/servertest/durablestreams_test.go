@@ -140,6 +140,7 @@ func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 	if _, err := n.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 7, Force: true}); err != nil {
 		t.Fatal(err)
 	}
+	produce(t, n, "t?key=s", "stray") // It goes to the key's new partition.
 	call(t, n, postStream, "6", jsonType).want(t, http.StatusNoContent)
 	wantStream(t, n, "?offset="+end, "[6]")
 
@@ -314,6 +315,125 @@ func TestDurableStreamAccess(t *testing.T) {
 	call(t, n, postStream, `"`+strings.Repeat("x", 3000)+`"`, jsonType, writer).want(t, http.StatusNoContent)
 	wantText(t, call(t, n, postStream, "5", jsonType, writer), http.StatusTooManyRequests, "quota_exceeded")
 	call(t, n, postStream, "5", asProducer("p", 1, writer)...).want(t, http.StatusOK)
+}
+
+func TestDurableStreamIdempotencyKeyEndsWithItsStream(t *testing.T) {
+	parallel(t)
+	const once = jsonType + "|Idempotency-Key: once|" + verbatim
+	exchangeAll(t, []*Node{Start(t)}, []exchange{
+		{putStream, "", jsonType, 201, ""},
+		{putStream + "2", "", jsonType, 201, ""},
+		{postStream, "1", once, 204, ""},
+		{postStream + "2", "2", once, 204, ""},
+		{"DELETE " + streamPath, "", "", 204, ""},
+		{postStream, "1", once, 404, "unknown_stream"},
+		{putStream, "", jsonType, 201, ""},
+		{postStream, "1", once, 204, ""},
+		{postStream, "1", once, 204, ""},
+		{getStream, "", "", 200, "[1]"},
+	})
+}
+
+// staleBroker does not know any topic until its node has caught up.
+type staleBroker struct {
+	*server.Broker
+	stale atomic.Bool
+}
+
+func (b *staleBroker) Topic(name string) (server.Topic, error) {
+	if b.stale.Load() {
+		return server.Topic{}, server.ErrUnknownTopic
+	}
+	return b.Broker.Topic(name)
+}
+
+func TestDurableStreamIsFoundByANodeThatLags(t *testing.T) {
+	parallel(t)
+	b := new(staleBroker)
+	n := Start(t, Unchecked(), WithAPIDeps(func(d *api.Deps) {
+		b.Broker, d.Broker = d.Broker.(*server.Broker), b
+		d.AwaitMetadata = func(context.Context) error {
+			b.stale.Store(false)
+			return nil
+		}
+	}))
+	call(t, n, putStream, "", jsonType).want(t, http.StatusCreated)
+	for _, e := range []exchange{{postStream, "1", jsonType, 204, ""}, {getStream, "", "", 200, "[1]"}, {"HEAD " + streamPath, "", "", 200, ""}, {"DELETE " + streamPath, "", "", 204, ""}} {
+		b.stale.Store(true)
+		exchangeAll(t, []*Node{n}, []exchange{e})
+	}
+}
+
+func TestDurableStreamProducersWaitForRoom(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.MaxInFlightBytes = 300_000 }))
+	call(t, n, putStream, "", jsonType).want(t, http.StatusCreated)
+	var producers sync.WaitGroup
+	for id := range 8 {
+		producers.Go(func() {
+			body := strings.NewReader("[" + strings.Repeat(`"a message",`, 20_000) + "0]")
+			if _, err := httpcall.Send(t.Context(), n.Client, "POST "+n.URL+streamPath, body, asProducer(fmt.Sprint(id), 0)...); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	producers.Wait()
+}
+
+func TestDurableStreamOutlastsASlowResponse(t *testing.T) {
+	parallel(t)
+	clock, advance := movableClock()
+	n := Start(t, clock, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.Heartbeat = 2 * time.Second }))
+	const parts, partBytes = 4, 8 << 20 // far more than the sockets hold
+	call(t, n, putStream, "", "Stream-TTL: 3600").want(t, http.StatusCreated)
+	for range parts {
+		call(t, n, postStream, strings.Repeat("x", partBytes), "Content-Type: application/octet-stream").want(t, http.StatusNoContent)
+	}
+	resp, err := httpcall.Get(t.Context(), n.Client, n.URL+streamPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	advance(50 * time.Minute)
+	for renewed := false; !renewed; time.Sleep(20 * time.Millisecond) { // This is the pace of the client.
+		if _, err := io.CopyN(io.Discard, resp.Body, 64<<10); err != nil {
+			t.Fatalf("the response has ended without a renewal: %v", err)
+		}
+		renewed = len(call(t, n, "GET /v1/topics/t/records?key=s&tail=1&format=value", "").body) <= 1
+	}
+}
+
+func TestDurableStreamBesideAnOpenTransaction(t *testing.T) {
+	parallel(t)
+	n := Start(t, WithAPILimits(func(l *api.Limits) { l.AppendTimeout = 2 * time.Second }))
+	call(t, n, putStream, "1", jsonType).want(t, http.StatusCreated)
+	cl := kafkaClient(t, []*Node{n}, kgo.TransactionalID("open"))
+	err := cl.BeginTransaction()
+	if err == nil {
+		err = cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: []byte("other"), Value: []byte("0")}).FirstErr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "t?key=s", "2")
+	call(t, n, postStream, "3", jsonType).want(t, http.StatusNoContent)
+	wantText(t, call(t, n, getStream, ""), http.StatusServiceUnavailable, "open transaction")
+	if err := cl.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	wantStream(t, n, "", "[1,2,3]")
+}
+
+func TestDurableStreamEventsKeepCharactersWhole(t *testing.T) {
+	parallel(t)
+	const text = "Content-Type: text/plain"
+	n := Start(t)
+	call(t, n, putStream, "1 \xe2\x82", text).want(t, http.StatusCreated)
+	events := followStream(t, n, streamPath+"?offset=-1&live=sse")
+	call(t, n, postStream, "\xac", text, closesStream).want(t, http.StatusNoContent)
+	if got := events(); !strings.Contains(got, "data:1 €\n") {
+		t.Errorf("the events are %q", got)
+	}
 }
 
 func TestDurableStreamContinuesInAPromotedMirror(t *testing.T) {

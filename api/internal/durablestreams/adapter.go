@@ -12,11 +12,13 @@ package durablestreams
 import (
 	"context"
 	"errors"
+	"iter"
 	"net/http"
 	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
@@ -56,7 +58,7 @@ type Host interface {
 	// AuthorizeExpiry checks that the caller may let a key's history expire.
 	AuthorizeExpiry(w http.ResponseWriter, t server.Topic) error
 	// Validate checks values against the schemas that the topic requires.
-	Validate(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte, values [][]byte) error
+	Validate(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte, values iter.Seq[[]byte]) error
 	// Erase erases a key, and audits that.
 	Erase(w http.ResponseWriter, r *http.Request, t server.Topic, key []byte) error
 	// NewReadClient makes a read with these options check the caller's permissions and charge its quota.
@@ -84,9 +86,16 @@ type Adapter struct {
 	Heartbeat    time.Duration // the longest silence of a live read
 	MaxBodyBytes int64
 
+	// Batches limits the bytes of the large batches that this node builds at once. Many small messages take far more
+	// memory as records than as a body. Its size is BatchBytes.
+	Batches *semaphore.Weighted
+
 	cache cache
 	turns turns
 }
+
+// BatchBytes is the size of Adapter.Batches.
+const BatchBytes = 2 * partition.MaxDecidedBytes
 
 // maxNameBytes limits the name of a stream, which each of its records repeats.
 const maxNameBytes = 1024
@@ -119,13 +128,33 @@ func CheckName(name string) error {
 	return nil
 }
 
-// find returns the target of a request for a stream that must exist.
-func (a *Adapter) find(w http.ResponseWriter, r *http.Request) (*target, error) {
+// withStream serves a request for a stream that must exist. A node that has missed a change of the metadata would not
+// find a new stream, and no client retries a 404. So after that error, it catches up and calls serve again.
+func (a *Adapter) withStream(w http.ResponseWriter, r *http.Request, serve func(*target) error) error {
 	topic, name, err := begin(w, r)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	t := &target{name: name}
+	for caughtUp := a.Reads.AwaitMetadata == nil; ; caughtUp = true {
+		t, err := a.find(topic, name)
+		if err == nil {
+			err = serve(t)
+		}
+		if err == nil || caughtUp {
+			return err
+		}
+		if p, _ := problem.From(err); p.Status != http.StatusNotFound {
+			return err
+		}
+		http1.Leave(r.Context())
+		if err := a.retry(w, r, r.Header[headerProducerID] != nil, func() error { return a.Reads.AwaitMetadata(r.Context()) }); err != nil {
+			return err
+		}
+	}
+}
+
+func (a *Adapter) find(topic, name string) (t *target, err error) {
+	t = &target{name: name}
 	t.topic, err = a.Broker.Topic(topic)
 	if err != nil {
 		return nil, err

@@ -2,12 +2,15 @@ package durablestreams
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/write"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/http1"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -22,6 +25,13 @@ func (a *Adapter) execute(ctx context.Context, t *target, c *change) (out outcom
 	defer release()
 	if waited > 0 && ctx.Err() != nil || waited > a.Writer.Timeout {
 		return out, problem.Errorf(problem.CodeThrottled, "timed out waiting for the stream's earlier writes; send more messages in each request")
+	}
+	if c.size > bufpool.MaxSize {
+		http1.Leave(ctx)
+		if err := a.Batches.Acquire(ctx, int64(c.size)); err != nil {
+			return out, err
+		}
+		defer a.Batches.Release(int64(c.size))
 	}
 	s := a.cache.get(t, a.Broker.TopicLimits(t.topic).Takeovers.Latest())
 	for range executeTries {
@@ -48,22 +58,36 @@ func (a *Adapter) tryChange(ctx context.Context, t *target, s *stream, c *change
 	next, rejection := s.apply(t, c, a.ClusterTime().UnixMilli())
 	single := write.Single{Topic: t.topic.Name, Partition: s.partition, RecordAppend: partition.RecordAppend{
 		Key: []byte(t.name), Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
-		IdempotencyKey: c.IdempotencyKey, Owner: c.Owner, BodyHash: c.BodyHash,
 	}}
+	if c.IdempotencyKey != "" && s.exists { // A later stream of this name has other keys.
+		single.IdempotencyKey, single.Owner, single.BodyHash = c.IdempotencyKey+"@"+itoa(s.first), c.Owner, c.BodyHash
+	}
 	// A response without a write needs a probe, which confirms that s is current, and finds an earlier attempt.
 	single.Cond.Key = partition.KeyCondition{Check: partition.KeyProbe, Offset: s.last}
 	if next != nil {
 		single.Cond.Key.Check = partition.KeyDecidedAt
-		addRecords(&single.RecordAppend, next, c.messages)
+		addRecords(&single.RecordAppend, next, &c.content)
 	}
-	appended, err := a.Writer.AppendToKey(ctx, &single, nil)
+	var appended partition.Appended
+	var err error
+	if s.last == partition.NoOffset {
+		appended, err = a.Writer.AppendToKey(ctx, &single, nil)
+	} else { // The stream stays in its partition, even if another protocol has written the key to an added partition.
+		appended, err = a.Writer.Send(ctx, &single)
+	}
 	if last, failed := write.FailedKeyCondition(err); failed && next == nil && last == s.last {
 		return s.outcome(c), rejection
 	} else if err != nil {
 		return outcome{}, err
 	}
-	at := position{appended.Offset + int64(max(len(c.messages), 1)) - 1, appended.Timestamp}
-	if appended.Duplicate {
+	at := position{appended.Offset + int64(max(c.count, 1)) - 1, appended.Timestamp}
+	if appended.Duplicate { // The leader has not checked the condition, so the stream may be gone.
+		current, err := a.load(ctx, t, true)
+		if err != nil {
+			return outcome{}, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, err)
+		} else if !s.continuesIn(current) {
+			return outcome{}, &partition.KeyPreconditionError{Current: current.last}
+		}
 		return outcome{Stored: true, Tail: at, Closed: c.Close}, nil
 	}
 	next.resolve(at)
@@ -75,17 +99,19 @@ func (a *Adapter) tryChange(ctx context.Context, t *target, s *stream, c *change
 }
 
 // addRecords gives an append a record for each message, or else one record without a value. The last record has the state.
-func addRecords(a *partition.RecordAppend, s *stream, messages [][]byte) {
+func addRecords(a *partition.RecordAppend, s *stream, c *content) {
 	const lastHeaders = 3
 	headers := append(make([]record.HeaderKV, 0, lastHeaders), record.HeaderKV{Key: logheader.ContentType, Value: []byte(s.ContentType)})
 	a.Stream, a.Headers = true, headers[:1:1]
-	if len(messages) > 0 {
-		a.Value, a.Next = messages[0], make([]partition.NextRecord, len(messages)-1)
-	}
-	last, lastValue := &a.Headers, a.Value
-	for i := range a.Next {
-		a.Next[i] = partition.NextRecord{Value: messages[i+1], Headers: a.Headers, Timestamp: -1}
-		last, lastValue = &a.Next[i].Headers, a.Next[i].Value
+	a.Next = make([]partition.NextRecord, 0, max(c.count-1, 0))
+	last, lastValue := &a.Headers, []byte(nil)
+	for lastValue = range c.messages {
+		if a.Value == nil {
+			a.Value = lastValue
+			continue
+		}
+		a.Next = append(a.Next, partition.NextRecord{Value: lastValue, Headers: a.Headers, Timestamp: -1})
+		last = &a.Next[len(a.Next)-1].Headers
 	}
 	headers = append(headers, record.HeaderKV{Key: stateHeader, Value: s.encode()})
 	if s.tableAt < 0 {

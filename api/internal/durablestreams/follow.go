@@ -118,7 +118,10 @@ func (f *follower) open() (err error) {
 	case f.at == s.tail:
 		opts.Offset, f.anchor, f.seen = s.last+1, position{Offset: -1}, s.last
 	case f.at.Offset == beginning:
-		opts.Offset, f.anchor, f.seen = s.first, position{Offset: s.first}, -1
+		opts.Offset, f.anchor, f.seen = s.first, position{Offset: -1}, -1
+		if f.a.Broker.TopicLimits(f.t.topic).WasCompacted { // Nothing else removes a first record without an error.
+			f.anchor.Offset = s.first
+		}
 	default:
 		opts.Offset, f.anchor, f.seen = f.at.Offset, f.at, -1
 	}
@@ -162,15 +165,16 @@ func (f *follower) next(wait bool) error {
 func (f *follower) tryNext(wait bool) (err error) {
 	ctx := f.r.Context()
 	f.dropChunk()
-	if f.loadedAt.IsZero() {
-		if err := f.lookUp(true); err != nil {
+	// Neither a deletion nor an expiry ends a wait, and a long response must keep renewing the TTL.
+	if failed := f.loadedAt.IsZero(); failed || time.Since(f.loadedAt) >= f.lookUpInterval() {
+		if err := f.lookUp(failed); err != nil {
 			return err
 		}
 	}
 	if f.reader == nil {
 		err = f.open()
 	} else if wait {
-		err = f.idle()
+		_, err = f.reader.Idle(ctx, max(min(f.lookUpInterval(), f.a.Heartbeat/wakeups), minWakeInterval))
 	}
 	if f.opts.Memory.ShouldYield() && f.reader != nil {
 		f.reader.Release()
@@ -191,6 +195,9 @@ func (f *follower) tryNext(wait bool) (err error) {
 		return err
 	}
 	f.reader.PauseScan()
+	if f.opts.End != read.Unset && f.reader.Position(0).Offsets.LastStable <= f.stream.tail.Offset {
+		return problem.Errorf(problem.CodeOffsetNotAvailable, "an open transaction in the partition hides the stream's latest messages; retry")
+	}
 	if f.seen > max(before, f.stream.last) && !f.sameStream() {
 		if err := f.lookUp(false); err != nil {
 			return err
@@ -213,17 +220,11 @@ func (f *follower) sameStream() bool {
 	return err == nil && s.first == f.stream.first
 }
 
-// idle waits once. Neither a deletion nor an expiry ends the wait, so it also looks the stream up at intervals.
-func (f *follower) idle() error {
-	interval, maxAge := f.a.Heartbeat/wakeups, f.a.Heartbeat
-	if s := f.stream; s.TTL != noTTL {
-		maxAge = min(maxAge, time.Duration(s.TTL)*time.Second/wakeups)
-		interval = max(min(interval, maxAge), minWakeInterval)
+func (f *follower) lookUpInterval() time.Duration {
+	if f.stream.TTL == noTTL {
+		return f.a.Heartbeat
 	}
-	if _, err := f.reader.Idle(f.r.Context(), interval); err != nil || time.Since(f.loadedAt) < maxAge {
-		return err
-	}
-	return f.lookUp(false)
+	return min(max(time.Duration(f.stream.TTL)*time.Second/wakeups, minWakeInterval/2), f.a.Heartbeat)
 }
 
 // Emit implements read.Sink.

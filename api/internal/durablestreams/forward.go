@@ -112,7 +112,7 @@ func (a *Adapter) Serve(ctx context.Context, request []byte) ([]byte, error) {
 	var r reply
 	t := &target{topic, f.Name}
 	if err == nil {
-		_, err = f.Change.split(t, body, a.Broker.TopicLimits(topic))
+		err = f.Change.setBody(t, body, a.Broker.TopicLimits(topic))
 	}
 	if err == nil {
 		r.Outcome, err = a.execute(telemetry.WithBaggage(ctx, f.Baggage), t, &f.Change)

@@ -95,7 +95,7 @@ func parseAppend(h http.Header, hasBody bool, scope string) (*change, error) {
 		c.Settings.ContentType, errs[0] = textHeader(h, "Content-Type", logheader.MaxMediaType)
 	}
 	c.Seq, errs[1] = textHeader(h, headerSeq, maxHeaderBytes)
-	c.IdempotencyKey, errs[2] = textHeader(h, "Idempotency-Key", partition.MaxIdempotencyKey)
+	c.clientKey, errs[2] = textHeader(h, "Idempotency-Key", partition.MaxIdempotencyKey)
 	id, errs[3] = textHeader(h, headerProducerID, maxHeaderBytes)
 	epoch, seq := h[headerEpoch], h[headerProducerSeq]
 	switch err := cmp.Or(errs[:]...); {
@@ -109,7 +109,7 @@ func parseAppend(h http.Header, hasBody bool, scope string) (*change, error) {
 		return c, nil
 	case id == "" || len(epoch) != 1 || len(seq) != 1:
 		return nil, problem.Errorf(problem.CodeInvalidProducer, "send Producer-Id, Producer-Epoch and Producer-Seq together, once each")
-	case c.IdempotencyKey != "":
+	case c.clientKey != "":
 		return nil, problem.Errorf(problem.CodeInvalidProducer, "send Producer-* headers or an Idempotency-Key, not both")
 	}
 	sum := sha256.Sum256([]byte(scope + "\x00" + id))
@@ -121,56 +121,64 @@ func parseAppend(h http.Header, hasBody bool, scope string) (*change, error) {
 
 func isJSON(contentType string) bool { return mediaType(contentType) == response.TypeJSON }
 
-// split sets the messages of a change, and returns about how many bytes their records take. A message of a JSON
-// stream must fit max.message.bytes. Any other body is cut into parts that do.
-func (c *change) split(t *target, body []byte, limits server.TopicLimits) (size int, err error) {
+// setBody validates a body and counts its messages. A message of a JSON stream must fit max.message.bytes. Any other
+// body is cut into parts that do.
+func (c *change) setBody(t *target, body []byte, limits server.TopicLimits) error {
 	// stateRoom is for the headers of the last record, which do not count toward max.message.bytes.
 	const stateRoom = 32 << 10
 	overhead := record.RecordSize([]byte(t.name), nil, nil) + len(logheader.ContentType) + len(c.Settings.ContentType) + 2
 	most, room := limits.MaxMessageBytes-record.HeaderLen-overhead, min(partition.MaxDecidedBytes, limits.MaxDecompressed)-stateRoom
-	add := func(message []byte) error {
-		size += overhead + len(message)
-		c.messages = append(c.messages, message)
+	c.content = content{body: body, partBytes: max(most, utf8.UTFMax)}
+	if len(body) > 0 && isJSON(c.Settings.ContentType) {
+		c.content = content{body: bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")}
+		if !validJSON(c.body) {
+			return problem.Errorf(problem.CodeInvalidJSON, "the body must be one JSON value in UTF-8; to append several messages, send them in an array")
+		}
+	}
+	for message := range c.messages {
+		c.count, c.size, c.cost = c.count+1, c.size+overhead+len(message), c.cost+len(t.name)+len(message)
 		switch {
 		case len(message) > most:
 			return problem.RecordTooLarge("", "a message has %d bytes, but the topic's max.message.bytes leaves room for %d", len(message), max(most, 0))
-		case size > room:
-			return problem.RecordTooLarge("", "with the stream's name in each record, the first %d messages exceed %d bytes; send fewer in each request", len(c.messages), room)
+		case c.size > room:
+			return problem.RecordTooLarge("", "with the stream's name in each record, the first %d messages exceed %d bytes; send fewer in each request", c.count, room)
 		}
-		return nil
 	}
-	c.body = body
-	if len(body) > 0 && isJSON(c.Settings.ContentType) {
-		err = splitJSON(body, add)
-		return size, err
-	}
-	for len(body) > 0 && err == nil {
-		n := min(len(body), max(most, utf8.UTFMax))
-		for back := 1; back < utf8.UTFMax && n < len(body) && !utf8.RuneStart(body[n]); back++ {
-			n-- // An event of a text stream must not end within a character.
-		}
-		err, body = add(body[:n]), body[n:]
-	}
-	return size, err
+	return nil
 }
 
-// splitJSON passes the elements of an array, or any other value, to add. It keeps their bytes.
-func splitJSON(body []byte, add func([]byte) error) error {
-	body = bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
-	if !validJSON(body) {
-		return problem.Errorf(problem.CodeInvalidJSON, "the body must be one JSON value in UTF-8; to append several messages, send them in an array")
+// content is a valid body. It keeps no list of its messages, which could be far larger than the body.
+type content struct {
+	body       []byte
+	partBytes  int // 0: the body is JSON
+	count      int // of messages
+	size, cost int // about how many bytes their records take, and how many count toward a quota
+}
+
+// messages yields the elements of a JSON array, any other JSON value, or the parts of another body. It keeps their bytes.
+func (c *content) messages(yield func([]byte) bool) {
+	body := c.body
+	for c.partBytes > 0 && len(body) > 0 {
+		n := min(len(body), c.partBytes)
+		for back := 1; back < utf8.UTFMax && n < len(body) && !utf8.RuneStart(body[n]); back++ {
+			n-- // Consumers can then decode each record of a text.
+		}
+		if !yield(body[:n]) {
+			return
+		}
+		body = body[n:]
 	}
-	if body[0] != '[' {
-		return add(body)
+	if len(body) > 0 && body[0] != '[' {
+		yield(body)
+		return
 	}
-	for i := jsonscan.Space(body, 1); i < len(body)-1; {
+	for i := jsonscan.Space(body, min(1, len(body))); i < len(body)-1; {
 		end := jsonscan.Value(body, i)
-		if err := add(body[i:end]); err != nil {
-			return err
+		if !yield(body[i:end]) {
+			return
 		}
 		i = jsonscan.Space(body, jsonscan.Space(body, end)+1)
 	}
-	return nil
 }
 
 func validJSON(text []byte) bool {

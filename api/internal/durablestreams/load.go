@@ -64,7 +64,7 @@ func (a *Adapter) loadState(ctx context.Context, t *target, s *stream) (*stream,
 	}
 	var last position
 	found := false
-	logStart, err := a.scan(ctx, t, s, s.last, s.last+1, partition.ReadUncommitted, func(marked bool, rec *record.Record) error {
+	logStart, err := a.scan(ctx, t, s, s.last, s.last+1, func(marked bool, rec *record.Record) error {
 		last, found = position{rec.Offset, rec.Timestamp}, true
 		if marked {
 			s.expiry = partition.ExpiryOf(rec)
@@ -112,7 +112,7 @@ func (a *Adapter) searchState(ctx context.Context, t *target, s, known *stream, 
 		floor = known.last + 1
 	}
 	for to, width := s.last, int64(64); to > floor && !s.exists; to, width = to-width, 4*width {
-		_, err := a.scan(ctx, t, s, max(to-width, floor), to, partition.ReadCommitted, func(marked bool, rec *record.Record) error {
+		_, err := a.scan(ctx, t, s, max(to-width, floor), to, func(marked bool, rec *record.Record) error {
 			first = min(first, rec.Offset)
 			return s.takeState(marked, rec)
 		})
@@ -134,7 +134,7 @@ func (a *Adapter) searchState(ctx context.Context, t *target, s, known *stream, 
 func (a *Adapter) withTable(ctx context.Context, t *target, s *stream) (*stream, error) {
 	with := *s
 	with.table = []producer{}
-	_, err := a.scan(ctx, t, s, s.tableAt, s.tableAt+1, partition.ReadUncommitted, func(_ bool, rec *record.Record) (err error) {
+	_, err := a.scan(ctx, t, s, s.tableAt, s.tableAt+1, func(_ bool, rec *record.Record) (err error) {
 		with.table, err = decodeTable(rec)
 		return err
 	})
@@ -145,12 +145,11 @@ func (a *Adapter) withTable(ctx context.Context, t *target, s *stream) (*stream,
 }
 
 // scan visits the stream's records from one offset up to another, and returns the start of the log. marked is set for a
-// record in a batch with record.MarkStream.
-func (a *Adapter) scan(ctx context.Context, t *target, s *stream, from, to int64, isolation partition.Isolation,
-	visit func(marked bool, rec *record.Record) error,
+// record in a batch with record.MarkStream. It does not wait for transactions, because they never have a state.
+func (a *Adapter) scan(ctx context.Context, t *target, s *stream, from, to int64, visit func(marked bool, rec *record.Record) error,
 ) (logStart int64, err error) {
 	http1.Leave(ctx)
-	req := server.ReadRequest{Topic: t.topic.Name, Partition: s.partition, Isolation: isolation, AtLeast: to, ByKey: true, Key: t.name}
+	req := server.ReadRequest{Topic: t.topic.Name, Partition: s.partition, Isolation: partition.ReadUncommitted, AtLeast: to, ByKey: true, Key: t.name}
 	var reader record.Reader
 	for req.Offset = from; req.Offset < to; {
 		req.MaxBytes = int(min((to-req.Offset-1)*1024, read.FetchBytes))
@@ -158,7 +157,7 @@ func (a *Adapter) scan(ctx context.Context, t *target, s *stream, from, to int64
 		if err != nil {
 			return 0, err
 		}
-		if len(res.Batches) == 0 || res.TopicID != t.topic.ID { // an open transaction can hide the records
+		if len(res.Batches) == 0 || res.TopicID != t.topic.ID {
 			return 0, errChanged
 		}
 		logStart = res.Offsets.LogStart

@@ -57,12 +57,12 @@ func nextCursor(sent int64) string {
 
 // Describe serves HEAD, which does not extend the TTL.
 func (a *Adapter) Describe(w http.ResponseWriter, r *http.Request) error {
-	t, err := a.find(w, r)
-	if err != nil {
-		return err
-	}
+	return a.withStream(w, r, func(t *target) error { return a.describe(w, r, t) })
+}
+
+func (a *Adapter) describe(w http.ResponseWriter, r *http.Request, t *target) error {
 	var s *stream
-	err = a.retry(w, r, false, func() (err error) {
+	err := a.retry(w, r, false, func() (err error) {
 		s, err = a.load(r.Context(), t, true)
 		return err
 	})
@@ -90,10 +90,10 @@ func (a *Adapter) Read(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := a.find(w, r)
-	if err != nil {
-		return err
-	}
+	return a.withStream(w, r, func(t *target) error { return a.read(w, r, t, q) })
+}
+
+func (a *Adapter) read(w http.ResponseWriter, r *http.Request, t *target, q readQuery) error {
 	f := a.newFollower(w, r, t, q.from)
 	defer f.close()
 	if err := a.retry(w, r, false, func() error { return f.lookUp(true) }); err != nil {
@@ -118,7 +118,7 @@ func (f *follower) serveAll(out *response.Writer, q readQuery) error {
 	goal := f.stream
 	f.opts.End = goal.last + 1
 	if f.at != goal.tail { // Errors of the first chunk, such as an offset that is gone, get their status.
-		if err := f.nextInRange(); err != nil {
+		if err := f.next(false); err != nil {
 			return err
 		}
 	}
@@ -143,10 +143,11 @@ func (f *follower) serveAll(out *response.Writer, q readQuery) error {
 			err = f.client.Throttle(f.r.Context(), out, f.delay, nil)
 		}
 		if err == nil {
-			err = f.nextInRange()
+			err = f.next(false)
 		}
 		if err != nil { // The headers have promised all messages, so the response must not look complete.
 			middleware.NoteError(f.w, err)
+			out.Flush()
 			panic(http.ErrAbortHandler)
 		}
 	}
@@ -155,20 +156,6 @@ func (f *follower) serveAll(out *response.Writer, q readQuery) error {
 	}
 	f.finish(out)
 	return nil
-}
-
-// nextInRange reads until it has a chunk or has reached the end. It has to wait only for an open transaction.
-func (f *follower) nextInRange() error {
-	for began, wait := time.Now(), false; ; wait = true {
-		switch err := f.next(wait); {
-		case err != nil:
-			return err
-		case f.chunk != nil || f.at == f.stream.tail || f.delay > 0:
-			return nil
-		case time.Since(began) > f.a.Heartbeat || f.a.Reads.Draining():
-			return problem.Errorf(problem.CodeOffsetNotAvailable, "an open transaction in the partition hides the stream's latest messages; retry")
-		}
-	}
 }
 
 // servePoll responds with the next chunk, and waits up to a heartbeat for it.

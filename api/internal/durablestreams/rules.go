@@ -51,9 +51,9 @@ type change struct {
 	Owner          partition.Owner
 	BodyHash       [16]byte
 
-	once     bool // it has no IdempotencyKey although it needs one for a retry
-	body     []byte
-	messages [][]byte // the parts of body that become records
+	content
+	clientKey string // the header Idempotency-Key
+	once      bool   // it has no IdempotencyKey although it needs one for a retry
 }
 
 // outcome describes the stream after a change, also after a rejection.
@@ -80,10 +80,10 @@ func (s *stream) apply(t *target, c *change, now int64) (*stream, error) {
 	if c.Action == creating {
 		next.exists, next.state = true, state{settings: c.Settings, first: s.first}
 		if s.last == partition.NoOffset {
-			next.first = -int64(max(len(c.messages), 1))
+			next.first = -int64(max(c.count, 1))
 		}
 	}
-	if c.Action == creating || len(c.messages) > 0 {
+	if c.Action == creating || c.count > 0 {
 		next.tail = position{Offset: -1}
 	}
 	if c.Producer != nil {
@@ -102,16 +102,18 @@ func (s *stream) check(t *target, c *change, now int64) (changes bool, err error
 		return false, t.unknown()
 	case c.Action == renewing:
 		return s.needsRenewal(now), nil
+	case s.ExpiresAt != 0 && s.ExpiresAt <= now: // A record of another protocol has kept it from being erased.
+		return false, t.unknown()
 	}
 	if p, last := c.Producer, s.find(c.Producer); last != nil && p.Epoch == last.Epoch && p.Seq <= last.Seq {
 		return false, nil
 	}
 	switch {
-	case s.closed && len(c.messages) == 0 && c.Producer == nil:
+	case s.closed && c.count == 0 && c.Producer == nil:
 		return false, nil
 	case s.closed:
 		return false, problem.Errorf(problem.CodeStreamClosed, "the stream is closed, so it accepts no more messages")
-	case len(c.messages) > 0 && mediaType(c.Settings.ContentType) != mediaType(s.ContentType):
+	case c.count > 0 && mediaType(c.Settings.ContentType) != mediaType(s.ContentType):
 		return false, problem.Errorf(problem.CodeStreamMismatch, "the stream has the type %s, but the request has Content-Type %s",
 			problem.Clip(s.ContentType), problem.Clip(c.Settings.ContentType))
 	}

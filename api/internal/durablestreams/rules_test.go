@@ -41,14 +41,14 @@ func (l *memoryLog) apply(t *testing.T, c *change) (stored bool, code string) {
 		return false, ""
 	}
 	var a partition.RecordAppend
-	addRecords(&a, next, c.messages)
+	addRecords(&a, next, &c.content)
 	*l = append(*l, record.Record{Offset: int64(len(*l)), Value: a.Value, Headers: a.Headers})
 	return true, ""
 }
 
 func produced(id int, epoch, seq int64) *change {
 	p := &producer{ID: [8]byte{byte(id), byte(id >> 8)}, Epoch: epoch, Seq: seq}
-	return &change{Producer: p, messages: [][]byte{{1}}}
+	return &change{Producer: p, content: content{body: []byte("1"), count: 1}}
 }
 
 func newMemoryLog(t *testing.T) *memoryLog {
@@ -122,19 +122,21 @@ func TestSplit(t *testing.T) {
 		"[" + strings.Repeat("1,", 1<<20) + "1]": problem.CodeRecordTooLarge,
 	} {
 		c := &change{Settings: settings{ContentType: "Application/JSON; charset=utf-8"}}
-		_, err := c.split(&target{name: "s"}, []byte(body), limits)
-		got := string(bytes.Join(c.messages, []byte("|")))
-		if err != nil {
+		var got string
+		if err := c.setBody(&target{name: "s"}, []byte(body), limits); err != nil {
 			got = problem.CodeOf(err)
+		} else {
+			got = string(bytes.Join(slices.Collect(c.messages), []byte("|")))
 		}
 		if got != want {
 			t.Errorf("%.40q gives %.80q, want %q", body, got, want)
 		}
 	}
 	text, c := []byte(strings.Repeat("a€😀", most)), &change{Settings: settings{ContentType: "text/plain"}}
-	_, err := c.split(&target{name: "s"}, text, limits)
-	if err != nil || !bytes.Equal(slices.Concat(c.messages...), text) || slices.ContainsFunc(c.messages, func(m []byte) bool { return len(m) > most || !utf8.Valid(m) }) {
-		t.Errorf("a long text is cut into %q: %v", c.messages, err)
+	err := c.setBody(&target{name: "s"}, text, limits)
+	parts := slices.Collect(c.messages)
+	if err != nil || !bytes.Equal(slices.Concat(parts...), text) || slices.ContainsFunc(parts, func(m []byte) bool { return len(m) > most || !utf8.Valid(m) }) {
+		t.Errorf("a long text is cut into %q: %v", parts, err)
 	}
 }
 
@@ -211,10 +213,16 @@ func FuzzInput(f *testing.F) {
 			t.Fatalf("%q is the offset %v", body, p)
 		}
 		got, want := []json.RawMessage{}, []json.RawMessage{}
-		err := splitJSON(body, func(message []byte) error {
-			got = append(got, message)
-			return nil
-		})
+		c := &change{Settings: settings{ContentType: "application/json"}}
+		if len(body) == 0 {
+			return
+		}
+		err := c.setBody(&target{}, body, server.TopicLimits{MaxMessageBytes: 1 << 24, MaxDecompressed: 1 << 24})
+		if err == nil {
+			for message := range c.messages {
+				got = append(got, message)
+			}
+		}
 		body = bytes.TrimPrefix(body, []byte("\ufeff"))
 		if valid := json.Valid(body) && utf8.Valid(body); valid != (err == nil) {
 			t.Fatalf("%q: %v", body, err)

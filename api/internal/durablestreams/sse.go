@@ -6,11 +6,15 @@ import (
 	"net/http"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 )
+
+// maxHeldBytes limits the text that waits for the rest of a character.
+const maxHeldBytes = 1 << 20
 
 // serveEvents sends each chunk as a data event and a control event. The protocol has no event for an error, so the
 // response then ends, and the client gets the error when it reconnects.
@@ -44,12 +48,19 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 		out.Buf.B = append(out.Buf.B, ":\n\n"...)
 		send()
 	}
+	var data []byte // what was read and is not sent yet
 	for {
 		hadChunk := f.chunk != nil
-		if hadChunk || f.closed || f.upToDate && !upToDate {
+		if hadChunk && len(f.chunk.B) > 0 {
+			data = append(data, f.chunk.B...)
+		}
+		f.dropChunk()
+		// A client decodes each event on its own, so a text waits for the append that completes its last character.
+		incomplete := !binary && !f.closed && len(data) < maxHeldBytes && endsWithinCharacter(data)
+		if !incomplete && (data != nil || f.closed || f.upToDate && !upToDate) {
 			out.Acquire()
-			out.Buf.B, upToDate = f.appendControl(f.appendData(out.Buf.B, binary), q.cursor), f.upToDate
-			f.dropChunk()
+			out.Buf.B = f.appendControl(f.appendData(out.Buf.B, data, binary), q.cursor)
+			data, upToDate = nil, f.upToDate
 			send()
 		} else if time.Since(sentAt) >= f.a.Heartbeat-f.a.Heartbeat/wakeups {
 			if !sentAt.IsZero() && f.a.Broker.TopicLimits(f.t.topic).ReadOnly != nil { // The address may have moved to the other cluster.
@@ -79,19 +90,28 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 	return nil
 }
 
-// appendData appends the data event of the chunk, if there is one.
-func (f *follower) appendData(b []byte, binary bool) []byte {
-	if f.chunk == nil {
+func endsWithinCharacter(text []byte) bool {
+	for i := len(text) - 1; i >= max(len(text)-utf8.UTFMax, 0); i-- {
+		if utf8.RuneStart(text[i]) {
+			return !utf8.FullRune(text[i:])
+		}
+	}
+	return false
+}
+
+// appendData appends a data event, unless data is nil.
+func (f *follower) appendData(b, data []byte, binary bool) []byte {
+	if data == nil {
 		return b
 	}
 	b = append(b, "event: data\ndata:"...)
 	switch {
 	case binary:
-		b = base64.StdEncoding.AppendEncode(b, f.chunk.B)
+		b = base64.StdEncoding.AppendEncode(b, data)
 	case f.json:
-		b = append(appendLines(append(b, '['), f.chunk.B), ']')
+		b = append(appendLines(append(b, '['), data), ']')
 	default:
-		b = appendLines(b, f.chunk.B)
+		b = appendLines(b, data)
 	}
 	return append(b, "\n\n"...)
 }

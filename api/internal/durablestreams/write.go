@@ -74,7 +74,7 @@ func (a *Adapter) prepareTopic(w http.ResponseWriter, r *http.Request, t *target
 		if err := a.checkSettings(w, t, &c.Settings); err != nil {
 			return err
 		}
-		if err := a.setMessages(w, r, t, c, body); err != nil {
+		if err := a.setBody(w, r, t, c, body); err != nil {
 			return err
 		}
 		if err := a.Broker.AllowStreams(r.Context(), t.topic.ID); err != nil {
@@ -120,10 +120,6 @@ func (a *Adapter) Append(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := a.find(w, r)
-	if err != nil {
-		return err
-	}
 	scope := user
 	if middleware.Identity(w).Signed() { // The holder of a URL must not fence the producers of its issuer.
 		scope += "\x00signed"
@@ -132,26 +128,34 @@ func (a *Adapter) Append(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	err = a.retry(w, r, c.Producer != nil, func() error { return a.setMessages(w, r, t, c, body) })
+	return a.withStream(w, r, func(t *target) error {
+		if err := a.retry(w, r, c.Producer != nil, func() error { return a.setBody(w, r, t, c, body) }); err != nil {
+			return err
+		}
+		if len(body) > 0 && c.count == 0 {
+			return problem.Errorf(problem.CodeBadRequest, "the array is empty; send at least one message")
+		}
+		a.makeIdempotent(t, c, user)
+		out, err := a.store(w, r, t, c, account)
+		return respondToAppend(w, c, out, err)
+	})
+}
+
+// makeIdempotent gives an append an idempotency key, unless it has one or its retry is safe without one.
+func (a *Adapter) makeIdempotent(t *target, c *change, user string) {
 	switch {
-	case err != nil:
-		return err
-	case len(body) == 0:
-		c.IdempotencyKey = "" // closing is idempotent
-	case len(c.messages) == 0:
-		return problem.Errorf(problem.CodeBadRequest, "the array is empty; send at least one message")
-	case c.IdempotencyKey != "":
-		c.BodyHash = write.BodyHash(fmt.Appendf(nil, "%q %q %t", t.name, c.Seq, c.Close), body, nil, -1)
-	case c.Producer == nil && a.onlyReplica(t):
+	case c.count == 0 || c.Producer != nil || c.IdempotencyKey != "":
+		return
+	case c.clientKey != "":
+		c.IdempotencyKey = fmt.Sprintf("%x", write.BodyHash([]byte(t.name), []byte(c.clientKey), nil, -1))
+		c.BodyHash = write.BodyHash(fmt.Appendf(nil, "%q %t", c.Seq, c.Close), c.body, nil, -1)
+	case a.onlyReplica(t):
 		c.once = true
-	case c.Producer == nil:
+		return
+	default:
 		c.IdempotencyKey = rand.Text()
 	}
-	if c.IdempotencyKey != "" {
-		c.Owner = a.Broker.KeyOwner(user)
-	}
-	out, err := a.store(w, r, t, c, account)
-	return respondToAppend(w, c, out, err)
+	c.Owner = a.Broker.KeyOwner(user)
 }
 
 // onlyReplica reports whether no other node stores the stream, so that no failover can make an outcome unknown.
@@ -171,7 +175,7 @@ func respondToAppend(w http.ResponseWriter, c *change, out outcome, err error) e
 	if last := out.Producer; last != nil {
 		h[headerEpoch], h[headerProducerSeq] = []string{itoa(last.Epoch)}, []string{itoa(last.Seq)}
 	}
-	if c.Producer != nil && out.Stored && len(c.messages) > 0 {
+	if c.Producer != nil && out.Stored && c.count > 0 {
 		status = http.StatusOK
 	}
 	if err == nil {
@@ -195,26 +199,17 @@ func (a *Adapter) readBody(w http.ResponseWriter, r *http.Request, dst []byte) (
 	return request.ReadBody(w, r, dst, a.MaxBodyBytes)
 }
 
-// setMessages splits and validates a body.
-func (a *Adapter) setMessages(w http.ResponseWriter, r *http.Request, t *target, c *change, body []byte) error {
-	c.messages = nil
-	size, err := c.split(t, body, a.Broker.TopicLimits(t.topic))
-	if err == nil {
-		err = a.Host.Validate(w, r, t.topic, []byte(t.name), c.messages)
+// setBody validates a body, and gives it to a change.
+func (a *Adapter) setBody(w http.ResponseWriter, r *http.Request, t *target, c *change, body []byte) error {
+	if err := c.setBody(t, body, a.Broker.TopicLimits(t.topic)); err != nil {
+		return err
 	}
-	if err == nil && size > 2*len(body)+bufpool.MaxSize && !middleware.Charge(w, int64(size), false) { // many small messages
-		err = problem.Errorf(problem.CodeTooManyBytes, "the node has no room for the records of this request; retry")
-	}
-	return err
+	return a.Host.Validate(w, r, t.topic, []byte(t.name), c.messages)
 }
 
 // store executes a change through failovers. A further attempt resolves an unknown outcome.
 func (a *Adapter) store(w http.ResponseWriter, r *http.Request, t *target, c *change, account quota.Account) (out outcome, err error) {
-	cost := 0
-	for _, message := range c.messages {
-		cost += len(t.name) + len(message)
-	}
-	account.Charge(auth.ProducerByteRate, cost)
+	account.Charge(auth.ProducerByteRate, c.cost)
 	unknown := false
 	err = a.retry(w, r, c.Producer != nil, func() (err error) {
 		out, err = a.submit(r.Context(), t, c)
@@ -230,20 +225,20 @@ func (a *Adapter) store(w http.ResponseWriter, r *http.Request, t *target, c *ch
 		return out, problem.Errorf(problem.CodeOutcomeUnknown, "the request may have been applied; it failed with: %s", p.Detail)
 	}
 	if !out.Stored && !unknown {
-		account.Charge(auth.ProducerByteRate, -cost)
+		account.Charge(auth.ProducerByteRate, -c.cost)
 	}
 	return out, err
 }
 
 // Delete serves DELETE.
 func (a *Adapter) Delete(w http.ResponseWriter, r *http.Request) error {
-	t, err := a.find(w, r)
-	if err != nil {
-		return err
-	}
+	return a.withStream(w, r, func(t *target) error { return a.erase(w, r, t) })
+}
+
+func (a *Adapter) erase(w http.ResponseWriter, r *http.Request, t *target) error {
 	var erasing *stream
 	var unknown error // of an attempt that may have succeeded
-	err = a.retry(w, r, false, func() error {
+	err := a.retry(w, r, false, func() error {
 		s, err := a.load(r.Context(), t, true)
 		switch {
 		case err != nil:

@@ -75,7 +75,7 @@ func (w *Writer) AppendToKey(ctx context.Context, s *Single, match *IfMatch) (a 
 			}
 			s.Partition = placed.Partitions[len(placed.Partitions)-1]
 		}
-		return w.send(ctx, s)
+		return w.Send(ctx, s)
 	}
 	a, err = w.appendAtOffset(ctx, s)
 	return a, ExplainKeyCondition(err, s.Cond.Key, nil)
@@ -126,7 +126,8 @@ func (w *Writer) appendAtOffset(ctx context.Context, s *Single) (a partition.App
 	}
 }
 
-func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error) {
+// Send writes a record to s.Partition.
+func (w *Writer) Send(ctx context.Context, s *Single) (partition.Appended, error) {
 	rewound, stale := errors.AsType[*problem.Error](s.checkAsOf())
 	attempt := s
 	if stale {
@@ -212,12 +213,12 @@ func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32,
 	for i, number := range candidates {
 		s.Partition = number
 		if i == len(candidates)-1 && holders == nil {
-			return w.send(ctx, s)
+			return w.Send(ctx, s)
 		}
 		probe := *s
 		probe.Cond.Key.Check, probe.Cost = partition.KeyProbe, 0
 		probe.Value, probe.Headers, probe.Next = nil, nil, make([]partition.NextRecord, len(s.Next))
-		a, err = w.send(ctx, &probe)
+		a, err = w.Send(ctx, &probe)
 		last, ok := FailedKeyCondition(err)
 		if !ok {
 			return a, err
@@ -236,7 +237,7 @@ func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32,
 	}
 	continued := *s
 	continued.Cond.Key.Check = partition.KeyContinues
-	return w.send(ctx, &continued)
+	return w.Send(ctx, &continued)
 }
 
 // FailedKeyCondition returns the key's last offset if err is a rejection, and no attempt may have succeeded.

@@ -32,7 +32,7 @@ func TestConditionOnALostRecordFailsInARetry(t *testing.T) {
 	b := &newLeader{scripted: base}
 	s := &Single{Topic: "t", AsOf: 1, History: &server.Takeovers{Restored: 2}}
 	s.Cond.IfKeyOffset = 4
-	_, err := newTestQueue(b).w.send(t.Context(), s)
+	_, err := newTestQueue(b).w.Send(t.Context(), s)
 	if err == nil || !strings.Contains(err.Error(), "read again") || b.attempts != 2 {
 		t.Errorf("%v after %d attempts", err, b.attempts)
 	}

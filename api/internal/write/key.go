@@ -41,7 +41,7 @@ func (w *Writer) PutKey(ctx context.Context, s *Single, match *IfMatch) (existed
 		if condition != nil {
 			s.Cond.IfKeyOffset = condition.expected(offset) // an offset stays valid if the leader changes
 		}
-		a, err = w.send(ctx, s)
+		a, err = w.Send(ctx, s)
 		if changed, ok := errors.AsType[*partition.KeyPreconditionError](err); ok && condition != nil {
 			if condition.matches(changed.Current) {
 				continue // the concurrent write matches too
@@ -73,7 +73,7 @@ func (w *Writer) DeleteKey(ctx context.Context, s *Single, match *IfMatch) (a pa
 		if s.IdempotencyKey == "" || !errors.Is(err, server.ErrUnknownKey) {
 			return a, err
 		}
-		a, err = w.send(ctx, &absent)
+		a, err = w.Send(ctx, &absent)
 		_, written := errors.AsType[*partition.KeyPreconditionError](err)
 		if !written && !errors.Is(err, partition.ErrIdempotencyMismatch) {
 			return a, cmp.Or(err, server.ErrUnknownKey)

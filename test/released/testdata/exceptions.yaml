@@ -198,6 +198,7 @@
 
 - reason: Package node connects the Durable Streams adapter of package api to its peers and to the fast path, and the adapter appends through package partition.
   changes:
+    - "api/middleware: Spec.WaitsForRoom: new exported name"
     - "api: AppendsToStream: new exported name"
     - "api: Deps.StreamPeers: new exported name"
     - "api: StreamPeers: new exported name"
