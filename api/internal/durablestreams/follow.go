@@ -17,9 +17,6 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A waiting read wakes up wakeups times per heartbeat, and more often if the stream's TTL requires that.
-const wakeups, minWakeInterval = 4, 250 * time.Millisecond
-
 // follower reads the messages of a stream in chunks, through failovers. The read engine passes over erased records,
 // so the follower checks that each chunk continues the stream with which the request began.
 type follower struct {
@@ -166,7 +163,7 @@ func (f *follower) tryNext(wait bool) (err error) {
 	ctx := f.r.Context()
 	f.dropChunk()
 	// Neither a deletion nor an expiry ends a wait, and a long response must keep renewing the TTL.
-	if failed := f.loadedAt.IsZero(); failed || time.Since(f.loadedAt) >= f.lookUpInterval() {
+	if failed := f.loadedAt.IsZero(); failed || elapsed(f.loadedAt, f.interval()) {
 		if err := f.lookUp(failed); err != nil {
 			return err
 		}
@@ -174,7 +171,7 @@ func (f *follower) tryNext(wait bool) (err error) {
 	if f.reader == nil {
 		err = f.open()
 	} else if wait {
-		_, err = f.reader.Idle(ctx, max(min(f.lookUpInterval(), f.a.Heartbeat/wakeups), minWakeInterval))
+		_, err = f.reader.Idle(ctx, f.interval())
 	}
 	if f.opts.Memory.ShouldYield() && f.reader != nil {
 		f.reader.Release()
@@ -220,12 +217,18 @@ func (f *follower) sameStream() bool {
 	return err == nil && s.first == f.stream.first
 }
 
-func (f *follower) lookUpInterval() time.Duration {
-	if f.stream.TTL == noTTL {
-		return f.a.Heartbeat
+// interval is how often a read looks its stream up, and so also the longest wait. Each wakeup of thousands of idle
+// readers costs CPU time, so only a short TTL makes that more often than the heartbeat.
+func (f *follower) interval() time.Duration {
+	const renewals, minInterval = 4, 250 * time.Millisecond
+	if ttl := time.Duration(f.stream.TTL) * time.Second; f.stream.TTL != noTTL && ttl/renewals < f.a.Heartbeat {
+		return max(min(ttl, f.a.Heartbeat)/renewals, minInterval)
 	}
-	return min(max(time.Duration(f.stream.TTL)*time.Second/wakeups, minWakeInterval/2), f.a.Heartbeat)
+	return f.a.Heartbeat
 }
+
+// elapsed reports whether a wait for d may have ended since a time. The read engine ends waits a little early.
+func elapsed(since time.Time, d time.Duration) bool { return time.Since(since) >= d-d/8 }
 
 // Emit implements read.Sink.
 func (f *follower) Emit(_ string, _ int32, rec *record.Record) (size int, more bool) {

@@ -164,7 +164,7 @@ func (f *follower) servePoll(out *response.Writer, q readQuery) error {
 		if err := f.next(wait); err != nil {
 			return err
 		}
-		if f.chunk != nil || f.closed || f.a.Reads.Draining() || time.Since(began) > f.a.Heartbeat-f.a.Heartbeat/(2*wakeups) {
+		if f.chunk != nil || f.closed || f.a.Reads.Draining() || elapsed(began, f.a.Heartbeat) {
 			break
 		}
 		out.Release() // Thousands of waiting reads must not hold a buffer each.

@@ -62,7 +62,7 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 			out.Buf.B = f.appendControl(f.appendData(out.Buf.B, data, binary), q.cursor)
 			data, upToDate = nil, f.upToDate
 			send()
-		} else if time.Since(sentAt) >= f.a.Heartbeat-f.a.Heartbeat/wakeups {
+		} else if elapsed(sentAt, max(f.a.Heartbeat-f.interval(), f.a.Heartbeat/8)) { // The next wakeup would be too late.
 			if !sentAt.IsZero() && f.a.Broker.TopicLimits(f.t.topic).ReadOnly != nil { // The address may have moved to the other cluster.
 				break
 			}
