@@ -380,26 +380,17 @@ func TestDurableStreamProducersWaitForRoom(t *testing.T) {
 	producers.Wait()
 }
 
-func TestDurableStreamOutlastsASlowResponse(t *testing.T) {
+func TestDurableStreamOutlastsAResponseThatIsNotRead(t *testing.T) {
 	parallel(t)
-	clock, advance := movableClock()
-	n := Start(t, clock, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.Heartbeat = 2 * time.Second }))
-	const parts, partBytes = 4, 8 << 20 // far more than the sockets hold
-	call(t, n, putStream, "", "Stream-TTL: 3600").want(t, http.StatusCreated)
-	for range parts {
-		call(t, n, postStream, strings.Repeat("x", partBytes), "Content-Type: application/octet-stream").want(t, http.StatusNoContent)
-	}
-	resp, err := httpcall.Get(t.Context(), n.Client, n.URL+streamPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	advance(50 * time.Minute)
-	for renewed := false; !renewed; time.Sleep(20 * time.Millisecond) { // This is the pace of the client.
-		if _, err := io.CopyN(io.Discard, resp.Body, 64<<10); err != nil {
-			t.Fatalf("the response has ended without a renewal: %v", err)
-		}
-		renewed = len(call(t, n, "GET /v1/topics/t/records?key=s&tail=1&format=value", "").body) <= 1
+	n := Start(t, NoSync(), Unchecked())
+	call(t, n, putStream, strings.Repeat("x", 10<<20), "Stream-TTL: 4").want(t, http.StatusCreated) // more than the sockets hold
+	rest := followStream(t, n, streamPath)
+	wait.Until(t, "two renewals", func() bool {
+		call(t, n, "HEAD "+streamPath, "").want(t, http.StatusOK)
+		return len(call(t, n, "GET /v1/topics/t/records?key=s&tail=2&format=value", "").body) <= 2
+	})
+	if got := len(rest()); got != 10<<20 {
+		t.Errorf("the response has %d bytes", got)
 	}
 }
 
@@ -431,7 +422,7 @@ func TestDurableStreamEventsKeepCharactersWhole(t *testing.T) {
 	call(t, n, putStream, "1 \xe2\x82", text).want(t, http.StatusCreated)
 	events := followStream(t, n, streamPath+"?offset=-1&live=sse")
 	call(t, n, postStream, "\xac", text, closesStream).want(t, http.StatusNoContent)
-	if got := events(); !strings.Contains(got, "data:1 €\n") {
+	if got := events(); !strings.Contains(got, "data:1 \n\nevent: control") || !strings.Contains(got, "data:€\n") {
 		t.Errorf("the events are %q", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
@@ -163,7 +164,7 @@ func (f *follower) tryNext(wait bool) (err error) {
 	ctx := f.r.Context()
 	f.dropChunk()
 	// Neither a deletion nor an expiry ends a wait, and a long response must keep renewing the TTL.
-	if failed := f.loadedAt.IsZero(); failed || elapsed(f.loadedAt, f.interval()) {
+	if failed := f.loadedAt.IsZero(); failed || elapsed(f.loadedAt, f.a.Heartbeat) {
 		if err := f.lookUp(failed); err != nil {
 			return err
 		}
@@ -171,7 +172,7 @@ func (f *follower) tryNext(wait bool) (err error) {
 	if f.reader == nil {
 		err = f.open()
 	} else if wait {
-		_, err = f.reader.Idle(ctx, f.interval())
+		_, err = f.reader.Idle(ctx, f.a.Heartbeat)
 	}
 	if f.opts.Memory.ShouldYield() && f.reader != nil {
 		f.reader.Release()
@@ -217,14 +218,32 @@ func (f *follower) sameStream() bool {
 	return err == nil && s.first == f.stream.first
 }
 
-// interval is how often a read looks its stream up, and so also the longest wait. Each wakeup of thousands of idle
-// readers costs CPU time, so only a short TTL makes that more often than the heartbeat.
-func (f *follower) interval() time.Duration {
+// keepAlive renews a short TTL until stop is called. The lookups at each heartbeat are too rare for it, and do not happen
+// while the response waits for a slow client.
+func (f *follower) keepAlive() (stop func()) {
 	const renewals, minInterval = 4, 250 * time.Millisecond
-	if ttl := time.Duration(f.stream.TTL) * time.Second; f.stream.TTL != noTTL && ttl/renewals < f.a.Heartbeat {
-		return max(min(ttl, f.a.Heartbeat)/renewals, minInterval)
+	interval := max(time.Duration(f.stream.TTL)*time.Second/renewals, minInterval)
+	if f.stream.TTL == noTTL || interval >= f.a.Heartbeat {
+		return func() {}
 	}
-	return f.a.Heartbeat
+	ctx, cancel := context.WithCancel(f.r.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for tick := time.Tick(interval); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+			}
+			if s, err := f.a.load(ctx, f.t, false); err == nil && s.exists && s.needsRenewal(f.a.ClusterTime().UnixMilli()) {
+				_, _ = f.a.submit(ctx, f.t, &change{Action: renewing}) // The next tick tries again.
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // elapsed reports whether a wait for d may have ended since a time. The read engine ends waits a little early.

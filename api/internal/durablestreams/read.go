@@ -99,6 +99,7 @@ func (a *Adapter) read(w http.ResponseWriter, r *http.Request, t *target, q read
 	if err := a.retry(w, r, false, func() error { return f.lookUp(true) }); err != nil {
 		return err
 	}
+	defer f.keepAlive()()
 	out := response.NewWriter(w, response.Value, 2*a.Heartbeat, time.Now)
 	defer out.Release()
 	h := w.Header()

@@ -13,9 +13,6 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 )
 
-// maxHeldBytes limits the text that waits for the rest of a character.
-const maxHeldBytes = 1 << 20
-
 // serveEvents sends each chunk as a data event and a control event. The protocol has no event for an error, so the
 // response then ends, and the client gets the error when it reconnects.
 //
@@ -48,21 +45,23 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 		out.Buf.B = append(out.Buf.B, ":\n\n"...)
 		send()
 	}
-	var data []byte // what was read and is not sent yet
+	var partial []byte // the first bytes of a character that the next chunk completes
 	for {
 		hadChunk := f.chunk != nil
-		if hadChunk && len(f.chunk.B) > 0 {
-			data = append(data, f.chunk.B...)
-		}
-		f.dropChunk()
-		// A client decodes each event on its own, so a text waits for the append that completes its last character.
-		incomplete := !binary && !f.closed && len(data) < maxHeldBytes && endsWithinCharacter(data)
-		if !incomplete && (data != nil || f.closed || f.upToDate && !upToDate) {
+		if hadChunk || f.closed || f.upToDate && !upToDate {
+			data := partial
+			if hadChunk {
+				data = append(data, f.chunk.B...)
+			}
+			partial = nil
+			if !binary && !f.closed { // A client decodes each event on its own.
+				data, partial = cutPartialCharacter(data)
+			}
 			out.Acquire()
-			out.Buf.B = f.appendControl(f.appendData(out.Buf.B, data, binary), q.cursor)
-			data, upToDate = nil, f.upToDate
+			out.Buf.B, upToDate = f.appendControl(f.appendData(out.Buf.B, data, binary), q.cursor), f.upToDate
+			f.dropChunk()
 			send()
-		} else if elapsed(sentAt, max(f.a.Heartbeat-f.interval(), f.a.Heartbeat/8)) { // The next wakeup would be too late.
+		} else if elapsed(sentAt, f.a.Heartbeat/8) { // The next wakeup would be too late.
 			if !sentAt.IsZero() && f.a.Broker.TopicLimits(f.t.topic).ReadOnly != nil { // The address may have moved to the other cluster.
 				break
 			}
@@ -90,18 +89,18 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 	return nil
 }
 
-func endsWithinCharacter(text []byte) bool {
+func cutPartialCharacter(text []byte) (whole, partial []byte) {
 	for i := len(text) - 1; i >= max(len(text)-utf8.UTFMax, 0); i-- {
-		if utf8.RuneStart(text[i]) {
-			return !utf8.FullRune(text[i:])
+		if utf8.RuneStart(text[i]) && !utf8.FullRune(text[i:]) {
+			return text[:i], bytes.Clone(text[i:])
 		}
 	}
-	return false
+	return text, nil
 }
 
-// appendData appends a data event, unless data is nil.
+// appendData appends a data event, unless data is empty.
 func (f *follower) appendData(b, data []byte, binary bool) []byte {
-	if data == nil {
+	if len(data) == 0 {
 		return b
 	}
 	b = append(b, "event: data\ndata:"...)
