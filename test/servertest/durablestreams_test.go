@@ -65,6 +65,7 @@ func shortHeartbeat() Option {
 	return WithAPILimits(func(l *api.Limits) { l.Heartbeat = 400 * time.Millisecond })
 }
 
+//test:quick
 //test:race
 func TestDurableStreamIsAKey(t *testing.T) {
 	parallel(t)
@@ -121,6 +122,7 @@ func TestDurableStreamIsAKey(t *testing.T) {
 	}
 }
 
+//test:quick
 func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 	parallel(t)
 	old := Start(t, shortHeartbeat())
@@ -158,6 +160,7 @@ func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 	wantHistory(t, old, "t", "s", "")
 }
 
+//test:race
 func TestDurableStreamReadsExtendTheTTL(t *testing.T) {
 	parallel(t)
 	clock, advance := movableClock()
