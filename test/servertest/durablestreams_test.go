@@ -367,6 +367,39 @@ func TestDurableStreamIsFoundByANodeThatLags(t *testing.T) {
 	}
 }
 
+// damagedBroker reports that the record at offset 1 was lost.
+type damagedBroker struct{ *server.Broker }
+
+func (b damagedBroker) TopicLimits(t server.Topic) server.TopicLimits {
+	limits := b.Broker.TopicLimits(t)
+	limits.Losses = server.Losses{{From: 1, To: 2}}
+	return limits
+}
+
+func TestDurableStreamReportsLostRecords(t *testing.T) {
+	parallel(t)
+	n := Start(t, Unchecked(), WithAPIDeps(func(d *api.Deps) { d.Broker = damagedBroker{d.Broker.(*server.Broker)} }))
+	call(t, n, putStream, "[0,1]", jsonType).want(t, http.StatusCreated)
+	after := nextOffset(call(t, n, postStream, "2", jsonType))
+	call(t, n, postStream, "3", jsonType).want(t, http.StatusNoContent)
+	wantText(t, call(t, n, getStream, ""), http.StatusGone, "lost to damage")
+	wantStream(t, n, "?offset="+after, "[3]")
+}
+
+func TestDurableStreamIsTraced(t *testing.T) {
+	c, receiver, _, front := tracedCluster(t)
+	call(t, front, putStream, "", jsonType).want(t, http.StatusCreated)
+	call(t, front, postStream, "[1,2]", jsonType, "traceparent: "+traceparent(traceOne), "baggage: user=7").want(t, http.StatusNoContent)
+	records := string(call(t, front, "GET /v1/topics/t/records?key=s", "").body)
+	if strings.Count(records, traceOne) < 2 || strings.Count(records, "user=7") != 2 {
+		t.Errorf("a record lacks the request's trace context or baggage: %s", records)
+	}
+	exportSpans(c)
+	for _, name := range []string{"POST /v1/topics/{topic}/streams/{name}", "forward", "append"} {
+		spanNamed(t, receiver.Spans(), name, traceOne)
+	}
+}
+
 func TestDurableStreamProducersWaitForRoom(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.MaxInFlightBytes = 300_000 }))

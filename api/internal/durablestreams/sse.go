@@ -16,7 +16,7 @@ import (
 // serveEvents sends each chunk as a data event and a control event. The protocol has no event for an error, so the
 // response then ends, and the client gets the error when it reconnects.
 //
-// The response does not end after a minute, as the protocol suggests, because the official Python client never reconnects.
+// The protocol suggests ending the response after a minute. It stays open, because the official Python client never reconnects.
 func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 	if f.a.Reads.Draining() { // The official TypeScript client stops without an error after three short responses.
 		return problem.Errorf(problem.CodeShuttingDown, "the node is shutting down; retry at another node")
