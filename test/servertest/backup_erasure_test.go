@@ -3,6 +3,7 @@ package servertest
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -74,6 +75,25 @@ func takeToFiles(t *testing.T, n *Node) (dir string) {
 	return dir
 }
 
+// watchDownloads returns which of the first tiered values the store has sent.
+func watchDownloads(s *s3test.Server, values int) (downloaded func() []int) {
+	seen := make([]atomic.Bool, values)
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		res := s3test.Record(store, r)
+		for i := range seen {
+			if bytes.Contains(res.Body.Bytes(), []byte(tieredValue(i))) {
+				seen[i].Store(true)
+			}
+		}
+		maps.Copy(w.Header(), res.Header())
+		w.WriteHeader(res.Code)
+		_, _ = res.Body.WriteTo(w)
+	})
+	return func() []int {
+		return slices.DeleteFunc(numbers(0, values), func(i int) bool { return !seen[i].Load() })
+	}
+}
+
 // withShortPoints lets each point expire as soon as there is a newer point.
 func withShortPoints(s *s3test.Server) []Option {
 	return []Option{NoSync(), withStore(s.URL(""), 0, shortest), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest })}
@@ -83,7 +103,8 @@ func withShortPoints(s *s3test.Server) []Option {
 func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
-	c := StartCluster(t, 3, withTiering(s)...)
+	// Only objects of at least half this size get a key list. On a slow machine, an object may have a single record.
+	c := StartCluster(t, 3, append(withTiering(s), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 32 << 10 }))...)
 	n := c.Nodes[2]
 	createTiered(t, n, "t", 1, 2)
 	fillTiered(t, n, "t", 0, 30)
@@ -106,10 +127,10 @@ func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	purgeKey(t, n, "t", "k39").await(t, n)
 	wantNotInBucket(t, s, tieredValue(8))
 	wantNotInBucket(t, s, tieredValue(39))
-	traffic := countTraffic(s)
+	downloaded := watchDownloads(s, 25) // the key index may read the newest records again
 	purgeKey(t, n, "t", "k20").await(t, n)
-	if got := traffic.downloaded.Load(); got > 25*20_000 {
-		t.Errorf("%d bytes were downloaded", got)
+	if got := downloaded(); !slices.Equal(without(slices.Clone(got), 19, 21), []int{20}) { // an object has at most two records
+		t.Errorf("these records were downloaded: %v", got)
 	}
 	want := without(numbers(0, 40), 7, 8, 20, 39)
 	wantTiered(t, n, "t", want)
