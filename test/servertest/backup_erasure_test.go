@@ -127,6 +127,11 @@ func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	purgeKey(t, n, "t", "k39").await(t, n)
 	wantNotInBucket(t, s, tieredValue(8))
 	wantNotInBucket(t, s, tieredValue(39))
+	for _, replica := range c.Nodes[1:] {
+		wait.Until(t, "the key index, which also downloads objects", func() bool {
+			return metricValue(t, replica, "chronik_key_index_bytes") > 0 && metricValue(t, replica, "chronik_key_index_backlog_records") == 0
+		})
+	}
 	downloaded := watchDownloads(s, 25) // the key index may read the newest records again
 	purgeKey(t, n, "t", "k20").await(t, n)
 	if got := downloaded(); !slices.Equal(without(slices.Clone(got), 19, 21), []int{20}) { // an object has at most two records

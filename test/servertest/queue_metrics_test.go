@@ -15,7 +15,13 @@ import (
 // storedMetric returns the value of a chronik_queue_ series, or -1 if the node has none.
 func storedMetric(t *testing.T, n *Node, series string) float64 {
 	t.Helper()
-	_, rest, found := strings.Cut(string(call(t, n, "GET /metrics", "").want(t, http.StatusOK).body), "\nchronik_queue_"+series+" ")
+	return metricValue(t, n, "chronik_queue_"+series)
+}
+
+// metricValue returns the value of a series, or -1 if the node has none.
+func metricValue(t *testing.T, n *Node, series string) float64 {
+	t.Helper()
+	_, rest, found := strings.Cut(string(call(t, n, "GET /metrics", "").want(t, http.StatusOK).body), "\n"+series+" ")
 	text, _, _ := strings.Cut(rest, "\n")
 	value, err := strconv.ParseFloat(text, 64)
 	if !found || err != nil {
