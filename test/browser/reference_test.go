@@ -66,6 +66,11 @@ func (p *tab) clickOn(selector string) {
 func (p *tab) execute(operation, status string) {
 	p.t.Helper()
 	p.clickOn(operation + " .execute")
+	p.awaitStatus(operation, status)
+}
+
+func (p *tab) awaitStatus(operation, status string) {
+	p.t.Helper()
 	p.await("document.querySelector(" + quoted(operation+" .live-responses-table tbody .response-col_status") + ")" +
 		"?.innerText.startsWith(" + quoted(status) + ")")
 }
@@ -81,11 +86,20 @@ func (p *tab) writeRecord(status string) {
 	p.execute(produceOperation, status)
 }
 
-// readRecord leaves every parameter as the form suggests it.
+// readRecord leaves every parameter as the form suggests it, and clicks Execute as soon as the button appears.
 func (p *tab) readRecord() {
 	p.t.Helper()
+	p.do(chromedp.Evaluate[chromedp.Void](`{
+		const operation = document.querySelector(` + quoted(readOperation) + `);
+		new MutationObserver((_, observer) => {
+			const button = operation.querySelector(".execute");
+			if (!button) return;
+			observer.disconnect();
+			button.click();
+		}).observe(operation, {subtree: true, childList: true});
+	}`))
 	p.clickOn(readOperation + " .opblock-summary-control")
-	p.execute(readOperation, "200")
+	p.awaitStatus(readOperation, "200")
 	response := value[string](p, "document.querySelector("+quoted(readOperation+" .live-responses-table")+").innerText")
 	if !strings.Contains(response, referenceValue) || !strings.Contains(response, "text/plain") {
 		p.t.Errorf("the read does not show the record and its media type:\n%s", response)

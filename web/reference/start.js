@@ -32,6 +32,17 @@ async function loadSpec() {
   return spec;
 }
 
+/**
+ * Swagger UI offers Execute while it is still loading an operation. A click at that time sends no request and disables
+ * the button until the page is reloaded, so the button appears only together with the operation's form.
+ * @param {unknown} Execute
+ * @param {{React: {createElement: (component: unknown, props: object) => unknown}}} system
+ * @returns {(props: {operation?: {size: number}}) => unknown}
+ */
+function hideWhileLoading(Execute, {React}) {
+  return (props) => (props.operation?.size ? React.createElement(Execute, props) : null);
+}
+
 const domNode = /** @type {HTMLElement} */ (document.getElementById('reference'));
 const {SwaggerUIBundle} = /** @type {{SwaggerUIBundle: (options: object) => void}} */ (/** @type {unknown} */ (window));
 try {
@@ -40,6 +51,7 @@ try {
     spec: await loadSpec(),
     deepLinking: true,
     tryItOutEnabled: true,
+    plugins: [{wrapComponents: {execute: hideWhileLoading}}],
     queryConfigEnabled: false, // a link must not be able to load another description
     validatorUrl: null,
     showMutatedRequest: false,
