@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -460,6 +462,57 @@ func TestDurableStreamEventsKeepCharactersWhole(t *testing.T) {
 	call(t, n, postStream, "\xac", text, closesStream).want(t, http.StatusNoContent)
 	if got := events(); !strings.Contains(got, "data:1 \n\nevent: control") || !strings.Contains(got, "data:€\n") {
 		t.Errorf("the events are %q", got)
+	}
+}
+
+// firstEvents returns the text of the events up to the stream's end, and the offset at which a client reconnects.
+func firstEvents(t *testing.T, n *Node, offset string) (text, next string) {
+	t.Helper()
+	resp, err := httpcall.Get(t.Context(), http.DefaultClient, n.URL+streamPath+"?live=sse&offset="+offset)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var lines []string
+	for scanner := bufio.NewScanner(resp.Body); scanner.Scan(); {
+		data, isData := strings.CutPrefix(scanner.Text(), "data:")
+		if control, isControl := strings.CutPrefix(data, `{"streamNextOffset":"`); isControl {
+			next, _, _ = strings.Cut(control, `"`)
+			return strings.Join(lines, "\n"), next
+		} else if isData {
+			lines = append(lines, data)
+		}
+	}
+	t.Fatalf("the response has status %d and no control event", resp.StatusCode)
+	return "", ""
+}
+
+//test:quick
+func TestDurableStreamReaderReconnectsWithinACharacter(t *testing.T) {
+	parallel(t)
+	const contentType, written = "Content-Type: text/plain", "é€😀\r\n.\r.\xe2"
+	n := Start(t)
+	offset, got := nextOffset(call(t, n, putStream, "", contentType)), ""
+	rests := make(map[string]string) // by offset
+	for i := range len(written) {
+		call(t, n, postStream, written[i:i+1], contentType).want(t, http.StatusNoContent)
+		text, next := firstEvents(t, n, offset)
+		if !utf8.ValidString(text) || next <= offset {
+			t.Errorf("the offset %s leads to the text %q and the offset %s", offset, text, next)
+		}
+		offset, got = next, got+text
+		rests[offset] = written[len(strings.Replace(got, "\n", "\r\n", 1)):]
+	}
+	if want := "é€😀\n.\n."; got != want {
+		t.Errorf("the events have %q, want %q", got, want)
+	}
+	for from, rest := range rests {
+		wantStream(t, n, "?offset="+from, rest)
+		wantStream(t, n, "?live=long-poll&offset="+from, rest)
+	}
+	call(t, n, postStream, "", closesStream).want(t, http.StatusNoContent)
+	if text, _ := firstEvents(t, n, offset); text != "\xe2" {
+		t.Errorf("the last event of the closed stream has %q", text)
 	}
 }
 

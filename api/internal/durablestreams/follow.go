@@ -35,6 +35,7 @@ type follower struct {
 	anchor   position     // of the record that the reader must find first, unless its offset is negative
 
 	at       position // after the last message that was read
+	withheld []byte   // the last bytes before that position, if no event has had them yet
 	seen     int64    // the last record that was read
 	newState []byte   // that record's stateHeader, if the record is newer than stream.last
 

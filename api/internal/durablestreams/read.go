@@ -18,9 +18,10 @@ import (
 const liveLongPoll, liveSSE = "long-poll", "sse"
 
 type readQuery struct {
-	from   position
-	live   string
-	cursor int64
+	from     position
+	withheld []byte
+	live     string
+	cursor   int64
 }
 
 // parseRead ignores unknown parameters, as the protocol requires.
@@ -38,7 +39,7 @@ func parseRead(raw string) (q readQuery, err error) {
 	case len(offsets) > 1:
 		return q, problem.InvalidParameter("offset", "is given twice")
 	case offsets != nil:
-		q.from, err = parsePosition(offsets[0])
+		q.from, q.withheld, err = parseOffset(offsets[0])
 	case live != nil:
 		err = problem.InvalidParameter("offset", "is required with live; use -1 for the beginning, or now for the end")
 	}
@@ -99,6 +100,10 @@ func (a *Adapter) read(w http.ResponseWriter, r *http.Request, t *target, q read
 	if err := a.retry(w, r, false, func() error { return f.lookUp(true) }); err != nil {
 		return err
 	}
+	if q.withheld != nil && !isText(f.stream.ContentType) {
+		return errReplaced()
+	}
+	f.withheld = q.withheld
 	defer f.keepAlive()()
 	out := response.NewWriter(w, response.Value, 2*a.Heartbeat, time.Now)
 	defer out.Release()
@@ -126,6 +131,7 @@ func (f *follower) serveAll(out *response.Writer, q readQuery) error {
 	if f.setHeaders(q, goal.tail, true, goal.closed) {
 		return nil
 	}
+	out.Buf.B = append(out.Buf.B, f.withheld...)
 	separator := "["
 	for {
 		if f.chunk != nil && f.json {
@@ -165,7 +171,7 @@ func (f *follower) servePoll(out *response.Writer, q readQuery) error {
 		if err := f.next(wait); err != nil {
 			return err
 		}
-		if f.chunk != nil || f.closed || f.a.Reads.Draining() || elapsed(began, f.a.Heartbeat) {
+		if f.chunk != nil || f.withheld != nil || f.closed || f.a.Reads.Draining() || elapsed(began, f.a.Heartbeat) {
 			break
 		}
 		out.Release() // Thousands of waiting reads must not hold a buffer each.
@@ -174,7 +180,7 @@ func (f *follower) servePoll(out *response.Writer, q readQuery) error {
 	if !f.closed {
 		h[headerCursor] = []string{nextCursor(q.cursor)}
 	}
-	if f.chunk == nil {
+	if f.chunk == nil && f.withheld == nil {
 		f.setPosition(f.at, f.upToDate, f.closed)
 		f.w.WriteHeader(http.StatusNoContent)
 		return nil
@@ -186,7 +192,10 @@ func (f *follower) servePoll(out *response.Writer, q readQuery) error {
 	if f.json {
 		out.Buf.B = append(out.Buf.B, '[')
 	}
-	out.Buf.B = append(out.Buf.B, f.chunk.B...)
+	out.Buf.B = append(out.Buf.B, f.withheld...)
+	if f.chunk != nil {
+		out.Buf.B = append(out.Buf.B, f.chunk.B...)
+	}
 	f.finish(out)
 	return nil
 }

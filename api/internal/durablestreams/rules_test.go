@@ -205,11 +205,11 @@ func FuzzState(f *testing.F) {
 }
 
 func FuzzInput(f *testing.F) {
-	for _, seed := range []string{` [1, {"a":[]} ] `, `"a"`, "0000000000000091_7"} {
+	for _, seed := range []string{` [1, {"a":[]} ] `, `"a"`, "0000000000000091_7", "0000000000000091_7_xe282", "0000000000000091_7_x", "0000000000000091_7_x41e2"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if p, err := parsePosition(string(body)); err == nil && p.Offset >= 0 && p.String() != string(body) {
+		if p, withheld, err := parseOffset(string(body)); err == nil && p.Offset >= 0 && formatOffset(p, withheld) != string(body) {
 			t.Fatalf("%q is the offset %v", body, p)
 		}
 		got, want := []json.RawMessage{}, []json.RawMessage{}

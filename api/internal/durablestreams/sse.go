@@ -27,7 +27,7 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 	h := f.w.Header()
 	h["Content-Type"], h["Cache-Control"] = []string{response.TypeSSE}, []string{"no-store, no-cache, no-transform"}
 	h["X-Accel-Buffering"] = []string{"no"} // nginx
-	binary := !f.json && !strings.HasPrefix(mediaType(f.stream.ContentType), "text/")
+	binary := !f.json && !isText(f.stream.ContentType)
 	if binary {
 		h["Stream-Sse-Data-Encoding"] = []string{"base64"}
 	}
@@ -45,17 +45,16 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 		out.Buf.B = append(out.Buf.B, ":\n\n"...)
 		send()
 	}
-	var partial []byte // the first bytes of a character that the next chunk completes
 	for {
 		hadChunk := f.chunk != nil
 		if hadChunk || f.closed || f.upToDate && !upToDate {
-			data := partial
+			data := f.withheld
 			if hadChunk {
 				data = append(data, f.chunk.B...)
 			}
-			partial = nil
+			f.withheld = nil
 			if !binary && !f.closed { // A client decodes each event on its own.
-				data, partial = cutPartialCharacter(data)
+				data, f.withheld = cutIncomplete(data)
 			}
 			out.Acquire()
 			out.Buf.B, upToDate = f.appendControl(f.appendData(out.Buf.B, data, binary), q.cursor), f.upToDate
@@ -89,9 +88,12 @@ func (f *follower) serveEvents(out *response.Writer, q readQuery) error {
 	return nil
 }
 
-func cutPartialCharacter(text []byte) (whole, partial []byte) {
+func isText(contentType string) bool { return strings.HasPrefix(mediaType(contentType), "text/") }
+
+// cutIncomplete cuts off the first bytes of a character or of a CRLF, which the next append may complete.
+func cutIncomplete(text []byte) (whole, incomplete []byte) {
 	for i := len(text) - 1; i >= max(len(text)-utf8.UTFMax, 0); i-- {
-		if utf8.RuneStart(text[i]) && !utf8.FullRune(text[i:]) {
+		if utf8.RuneStart(text[i]) && !utf8.FullRune(text[i:]) || string(text[i:]) == "\r" {
 			return text[:i], bytes.Clone(text[i:])
 		}
 	}
@@ -134,7 +136,7 @@ func appendLines(b, text []byte) []byte {
 }
 
 func (f *follower) appendControl(b []byte, cursor int64) []byte {
-	b = append(append(b, "event: control\ndata:{\"streamNextOffset\":\""...), f.at.String()...)
+	b = append(append(b, "event: control\ndata:{\"streamNextOffset\":\""...), formatOffset(f.at, f.withheld)...)
 	if f.closed {
 		b = append(b, `","streamClosed":true`...)
 	} else {

@@ -3,6 +3,7 @@ package durablestreams
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
@@ -40,6 +41,29 @@ func (p position) String() string {
 	return string(strconv.AppendUint(append(b[len(b)-len(zeros):], '_'), uint64(p.Timestamp), 10))
 }
 
+// formatOffset adds the bytes that an event has withheld to its position, so that a read from that offset begins with them.
+func formatOffset(p position, withheld []byte) string {
+	if len(withheld) == 0 {
+		return p.String()
+	}
+	return p.String() + "_x" + hex.EncodeToString(withheld)
+}
+
+func parseOffset(text string) (p position, withheld []byte, err error) {
+	first, suffix, _ := strings.Cut(text, "_x")
+	data, _ := hex.DecodeString(suffix) // the comparison below rejects what is not hexadecimal
+	_, withheld = cutIncomplete(data)
+	p, err = parsePosition(first)
+	if err == nil && first != text && (p.Offset < 0 || formatOffset(p, withheld) != text) {
+		err = errOffset(text)
+	}
+	return p, withheld, err
+}
+
+func errOffset(text string) error {
+	return problem.InvalidParameter("offset", "expected -1, now or the Stream-Next-Offset of a response, got %s", problem.Quote(text))
+}
+
 func parsePosition(text string) (position, error) {
 	switch text {
 	case "-1":
@@ -52,7 +76,7 @@ func parsePosition(text string) (position, error) {
 	timestamp, _ := strconv.ParseUint(second, 10, 64)
 	p := position{int64(next) - 1, int64(timestamp)}
 	if p.Offset < 0 || p.Offset >= server.MaxOffset || p.String() != text {
-		return p, problem.InvalidParameter("offset", "expected -1, now or the Stream-Next-Offset of a response, got %s", problem.Quote(text))
+		return p, errOffset(text)
 	}
 	return p, nil
 }
