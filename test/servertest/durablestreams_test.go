@@ -510,6 +510,12 @@ func TestDurableStreamReaderReconnectsWithinACharacter(t *testing.T) {
 		wantStream(t, n, "?offset="+from, rest)
 		wantStream(t, n, "?live=long-poll&offset="+from, rest)
 	}
+	tail := nextOffset(wantStream(t, n, "?offset="+offset, "\xe2"))
+	if tail <= offset {
+		t.Errorf("the offset %s follows %s", tail, offset)
+	}
+	emptyTag := wantStream(t, n, "?offset="+tail, "").Header.Get("ETag")
+	call(t, n, getStream+"?offset="+offset, "", "If-None-Match: "+emptyTag).want(t, http.StatusOK)
 	call(t, n, postStream, "", closesStream).want(t, http.StatusNoContent)
 	if text, _ := firstEvents(t, n, offset); text != "\xe2" {
 		t.Errorf("the last event of the closed stream has %q", text)

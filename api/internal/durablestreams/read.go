@@ -218,7 +218,7 @@ func (f *follower) setHeaders(q readQuery, to position, upToDate, closed bool) (
 	h := f.w.Header()
 	f.setPosition(to, upToDate, closed)
 	if q.from.Offset != end {
-		tag := itoa(f.stream.first) + ":" + itoa(q.from.Offset+1) + ":" + to.String()
+		tag := itoa(f.stream.first) + ":" + formatOffset(q.from, q.withheld) + ":" + to.String()
 		if closed {
 			tag += ":c"
 		}

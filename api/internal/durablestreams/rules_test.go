@@ -205,7 +205,7 @@ func FuzzState(f *testing.F) {
 }
 
 func FuzzInput(f *testing.F) {
-	for _, seed := range []string{` [1, {"a":[]} ] `, `"a"`, "0000000000000091_7", "0000000000000091_7_xe282", "0000000000000091_7_x", "0000000000000091_7_x41e2"} {
+	for _, seed := range []string{` [1, {"a":[]} ] `, `"a"`, "0000000000000091_7", "0000000000000091-e282_7", "0000000000000091-_7", "0000000000000091-41e2_7"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -42,43 +42,32 @@ func (p position) String() string {
 }
 
 // formatOffset adds the bytes that an event has withheld to its position, so that a read from that offset begins with them.
+// Such an offset sorts just before the position itself.
 func formatOffset(p position, withheld []byte) string {
 	if len(withheld) == 0 {
 		return p.String()
 	}
-	return p.String() + "_x" + hex.EncodeToString(withheld)
+	return strings.Replace(p.String(), "_", "-"+hex.EncodeToString(withheld)+"_", 1)
 }
 
 func parseOffset(text string) (p position, withheld []byte, err error) {
-	first, suffix, _ := strings.Cut(text, "_x")
-	data, _ := hex.DecodeString(suffix) // the comparison below rejects what is not hexadecimal
-	_, withheld = cutIncomplete(data)
-	p, err = parsePosition(first)
-	if err == nil && first != text && (p.Offset < 0 || formatOffset(p, withheld) != text) {
-		err = errOffset(text)
-	}
-	return p, withheld, err
-}
-
-func errOffset(text string) error {
-	return problem.InvalidParameter("offset", "expected -1, now or the Stream-Next-Offset of a response, got %s", problem.Quote(text))
-}
-
-func parsePosition(text string) (position, error) {
 	switch text {
 	case "-1":
-		return position{Offset: beginning}, nil
+		return position{Offset: beginning}, nil, nil
 	case "now":
-		return position{Offset: end}, nil
+		return position{Offset: end}, nil, nil
 	}
 	first, second, _ := strings.Cut(text, "_")
-	next, _ := strconv.ParseUint(first, 10, 63) // the comparison below rejects what is not a number
+	first, digits, _ := strings.Cut(first, "-")
+	next, _ := strconv.ParseUint(first, 10, 63) // the comparison below rejects what is malformed
+	data, _ := hex.DecodeString(digits)
+	_, withheld = cutIncomplete(data)
 	timestamp, _ := strconv.ParseUint(second, 10, 64)
-	p := position{int64(next) - 1, int64(timestamp)}
-	if p.Offset < 0 || p.Offset >= server.MaxOffset || p.String() != text {
-		return p, errOffset(text)
+	p = position{int64(next) - 1, int64(timestamp)}
+	if p.Offset < 0 || p.Offset >= server.MaxOffset || formatOffset(p, withheld) != text {
+		return p, nil, problem.InvalidParameter("offset", "expected -1, now or the Stream-Next-Offset of a response, got %s", problem.Quote(text))
 	}
-	return p, nil
+	return p, withheld, nil
 }
 
 // settings are fixed when a stream is created.
