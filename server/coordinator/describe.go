@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/route"
 )
 
 // Describe is a group as it is now: group.ErrUnknownGroup if there is none.
@@ -38,6 +39,7 @@ func (l *Listing) has(id string) bool { return id > l.After && strings.HasPrefix
 func (l *Listing) Cut(list []*group.Metadata) []*group.Metadata {
 	list = slices.DeleteFunc(list, func(md *group.Metadata) bool { return !l.has(md.Group) })
 	slices.SortFunc(list, func(a, b *group.Metadata) int { return strings.Compare(a.Group, b.Group) })
+	list = slices.CompactFunc(list, func(a, b *group.Metadata) bool { return a.Group == b.Group }) // an older release also lists a group that has just moved to it
 	if l.Limit > 0 && len(list) > l.Limit {
 		list = list[:l.Limit]
 	}
@@ -68,8 +70,12 @@ func (c *Coordinator) List(ctx context.Context) ([]*group.Metadata, error) {
 
 // Page returns the part of List that l selects. It describes few other groups.
 func (c *Coordinator) Page(ctx context.Context, l Listing) ([]*group.Metadata, error) {
+	return c.page(ctx, l, nil)
+}
+
+func (c *Coordinator) page(ctx context.Context, l Listing, partitions []int32) ([]*group.Metadata, error) {
 	var list []*group.Metadata
-	err := c.shards.Each(ctx, c.router.Topic.Partitions(), func(s *shard) error {
+	err := route.Visit(ctx, c.shards, c.router.Topic, partitions, func(s *shard) error {
 		s.mu.Lock()
 		for _, id := range l.names(s.groups, list) {
 			md := s.groups[id].g.Describe()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -168,11 +170,33 @@ func (f *Front) List(ctx context.Context) ([]*group.Metadata, error) { return f.
 // Page returns the part of List that l selects. It fails with ErrUnavailable unless every
 // coordinator responds.
 func (f *Front) Page(ctx context.Context, l Listing) ([]*group.Metadata, error) {
-	all, err := route.DoAll(ctx, f.router(), "groups", func(ctx context.Context, node server.NodeID, _ []int32) ([]*group.Metadata, error) {
-		r, err := f.router().Send(ctx, node, &request{Op: opList, Listing: &l}, 0)
-		return r.Groups, err
+	all, err := route.DoAll(ctx, f.router(), "groups", func(ctx context.Context, node server.NodeID, led []int32) ([]*group.Metadata, error) {
+		list := func() ([]*group.Metadata, bool, error) {
+			r, err := f.router().Send(ctx, node, &request{Op: opList, Listing: &l, Shards: led}, 0)
+			return r.Groups, r.Complete, err
+		}
+		return route.ListAll(list, func() error { return f.checkCoordinator(ctx, node, led) })
 	})
 	return l.Cut(all), err // an older release ignores l
+}
+
+// checkCoordinator fails unless a node coordinates the groups of all partitions. Every release reveals that when it is asked
+// to describe a group of each partition.
+func (f *Front) checkCoordinator(ctx context.Context, node server.NodeID, partitions []int32) error {
+	r, unchecked := f.router(), slices.Clone(partitions)
+	count := max(r.Topic.Partitions(), slices.Max(partitions)+1)
+	for n := 0; len(unchecked) > 0; n++ {
+		name := "probe-" + strconv.Itoa(n)
+		i := slices.Index(unchecked, PartitionOf(name, count))
+		if i < 0 {
+			continue
+		}
+		unchecked = slices.Delete(unchecked, i, i+1)
+		if _, err := r.Send(ctx, node, &request{Op: opDescribe, Group: name}, 0); err != nil && !errors.Is(err, group.ErrUnknownGroup) {
+			return err
+		}
+	}
+	return nil
 }
 
 // upgradeReporter is the optional method of Cluster. Without it, OrderedAcks is false.

@@ -41,6 +41,7 @@ type request struct {
 	Offsets   []Committed      `json:",omitempty"`
 	Leave     *group.Leave     `json:",omitempty"`
 	Listing   *Listing         `json:",omitempty"` // nil from older releases, which means all groups
+	Shards    []int32          `json:",omitempty"` // for opList: the partitions to list; older releases ignore it
 	Groups    []string         `json:",omitempty"` // for opOverviews
 	Mirror    *mirrorRequest   `json:",omitempty"`
 	Packed    bool             `json:",omitempty"` // for opAttend: the sender reads response.Assigned; older releases ignore it
@@ -57,6 +58,7 @@ type response struct {
 	Copied    []group.TopicPartition `json:",omitempty"`
 	Started   []string               `json:",omitempty"` // see offsetsView
 	Mirrored  []MirrorResult         `json:",omitempty"`
+	Complete  bool                   `json:",omitempty"` // Groups covers request.Shards
 }
 
 // Committed is a committed offset with its partition.
@@ -97,7 +99,8 @@ func (c *Coordinator) handle(ctx context.Context, q *request) (r response, err e
 	case q.Op == opDescribe:
 		r, err = c.describe(ctx, q.Group)
 	case q.Op == opList:
-		r.Groups, err = c.Page(ctx, *cmp.Or(q.Listing, &Listing{}))
+		r.Groups, err = c.page(ctx, *cmp.Or(q.Listing, &Listing{}), q.Shards)
+		r.Complete = len(q.Shards) > 0
 	case q.Op == opOverviews:
 		r.Overviews = c.overviews(ctx, q.Groups)
 	case q.Op == opMirror && q.Mirror != nil:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/txn"
 )
 
@@ -139,8 +140,12 @@ func (c *Coordinator) List(ctx context.Context, l Listing) ([]Description, error
 	if !c.o.Ready() {
 		return nil, nil
 	}
+	return c.list(ctx, l, nil)
+}
+
+func (c *Coordinator) list(ctx context.Context, l Listing, partitions []int32) ([]Description, error) {
 	var list []Description
-	err := c.shards.Each(ctx, c.router.Topic.Partitions(), func(s *shard) error {
+	err := route.Visit(ctx, c.shards, c.router.Topic, partitions, func(s *shard) error {
 		if l.Requests {
 			requests, err := s.listRequests(ctx, &l)
 			list = l.cut(append(list, requests...))

@@ -225,9 +225,15 @@ func abortRejected(_ *call, err error) bool {
 // List returns the transactional ids of all nodes, sorted, without their partitions. It
 // fails with ErrUnavailable unless every coordinator responds.
 func (f *Front) List(ctx context.Context, l Listing) ([]Description, error) {
-	query := func(ctx context.Context, node server.NodeID, _ []int32) ([]Description, error) {
-		r, err := f.router.Send(ctx, node, &call{Op: opList, Listing: l}, 0)
-		return r.List, err
+	query := func(ctx context.Context, node server.NodeID, led []int32) ([]Description, error) {
+		list := func() ([]Description, bool, error) {
+			r, err := f.router.Send(ctx, node, &call{Op: opList, Listing: l, Shards: led}, 0)
+			return r.List, r.Complete, err
+		}
+		return route.ListAll(list, func() error {
+			_, err := f.router.Send(ctx, node, &call{Op: opKnows, Shards: led}, 0)
+			return err
+		})
 	}
 	all, err := route.DoAll(ctx, *f.router, "transactions", query)
 	return l.cut(all), err

@@ -51,6 +51,7 @@ type reply struct {
 	Yes      []bool        `json:",omitempty"`
 	Rejected map[int]fault `json:",omitempty"` // markers, by index
 	List     []Description `json:",omitempty"`
+	Complete bool          `json:",omitempty"` // List covers call.Shards
 	Fault    fault         `json:",omitzero"`
 }
 
@@ -113,6 +114,9 @@ func (c *Coordinator) handle(ctx context.Context, q *call) (r reply, _ error) {
 		r.Yes, r.Rejected = c.write(ctx, q.Markers, q.Wait)
 	case q.Op == opKnows:
 		r.Yes, err = c.knows(ctx, q.Shards, q.Open)
+	case q.Op == opList && len(q.Shards) > 0:
+		r.List, err = c.list(ctx, q.Listing, q.Shards)
+		r.Complete = true
 	case q.Op == opList:
 		r.List, err = c.List(ctx, q.Listing)
 	case q.Op == opDescribe:

@@ -8,8 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/internal/httpcall"
 )
 
 // talk sends a request of JSON and decodes the answer, which has to be a success.
@@ -41,6 +44,25 @@ func talk(t *testing.T, m *Member, what, body string, into any, headers ...strin
 	}
 	if err != nil {
 		t.Fatalf("node %d, %s %s: %v: %s", m.ID, what, body, err, text)
+	}
+}
+
+// keepListingGroups lists groups while coordinators move. A listing may fail, but must not omit the only group.
+func keepListingGroups(t *testing.T, m *Member) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var listing sync.WaitGroup
+	listing.Go(func() {
+		for ctx.Err() == nil {
+			resp, body, err := httpcall.Do(http.DefaultClient, httpcall.New(ctx, "GET "+m.URL+"/v1/groups", nil))
+			if err == nil && resp.StatusCode == http.StatusOK && strings.Count(string(body), `"group":"g"`) != 1 {
+				t.Errorf("node %d lists %s", m.ID, body)
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		listing.Wait()
 	}
 }
 
@@ -107,8 +129,11 @@ func upgradeOfReaders(t *testing.T, release string) {
 	if len(groups.Groups) != 1 {
 		t.Errorf("%+v", groups)
 	}
+	stopListing := keepListingGroups(t, one)
+	defer stopListing()
 	o.renew(two, "t", "users")
 	o.renew(three, "t", "users")
+	stopListing()
 	poll(two, "")
 	for len(page.Records) > 0 {
 		poll(three, "")

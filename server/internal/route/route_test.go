@@ -42,6 +42,7 @@ type cluster struct {
 	*server.Broker       // nil: routing calls only the methods below
 	err            error // of PartitionState
 	silent         bool
+	noPause        bool // between attempts
 	send           func(ctx context.Context, request []byte) ([]byte, error)
 }
 
@@ -58,6 +59,9 @@ func (c *cluster) PartitionState(string, int32) (server.PartitionInfo, error) {
 func (c *cluster) Silent(server.NodeID) bool { return c.silent }
 
 func (c *cluster) AwaitLeader(ctx context.Context) bool {
+	if c.noPause {
+		return ctx.Err() == nil
+	}
 	select {
 	case <-time.After(1100 * time.Millisecond):
 		return true
@@ -148,7 +152,7 @@ func traceScript(t *testing.T, trace *strings.Builder, script []error) {
 					<-returned
 				}
 			}
-			return []byte(`{"Groups":[{}],"Admitted":[{}],"Visible":true}`), err
+			return []byte(`{"Groups":[{}],"Admitted":[{}],"Visible":true,"Complete":true}`), err
 		}
 		err := request.run()
 		close(returned)
