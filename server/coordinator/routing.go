@@ -2,10 +2,10 @@ package coordinator
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -185,8 +185,8 @@ func (f *Front) Page(ctx context.Context, l Listing) ([]*group.Metadata, error) 
 func (f *Front) checkCoordinator(ctx context.Context, node server.NodeID, partitions []int32) error {
 	r, unchecked := f.router(), slices.Clone(partitions)
 	count := max(r.Topic.Partitions(), slices.Max(partitions)+1)
-	for n := 0; len(unchecked) > 0; n++ {
-		name := "probe-" + strconv.Itoa(n)
+	for len(unchecked) > 0 {
+		name := "probe-" + rand.Text() // Consecutive numbers would not reach every partition of some counts.
 		i := slices.Index(unchecked, PartitionOf(name, count))
 		if i < 0 {
 			continue

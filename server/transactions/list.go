@@ -129,6 +129,8 @@ func (l *Listing) hasID(id string) bool { return id > l.After && strings.HasPref
 
 func (l *Listing) cut(list []Description) []Description {
 	slices.SortFunc(list, func(a, b Description) int { return strings.Compare(a.ID, b.ID) })
+	// An older release also lists an id that has just moved to it.
+	list = slices.CompactFunc(list, func(a, b Description) bool { return a.ID == b.ID && a.Producer == b.Producer })
 	if l.Limit > 0 && len(list) > l.Limit {
 		list = slices.Clip(list[:l.Limit])
 	}

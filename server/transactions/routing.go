@@ -231,8 +231,12 @@ func (f *Front) List(ctx context.Context, l Listing) ([]Description, error) {
 			return r.List, r.Complete, err
 		}
 		return route.ListAll(list, func() error {
-			_, err := f.router.Send(ctx, node, &call{Op: opKnows, Shards: led}, 0)
-			return err
+			for _, p := range led { // Without transactions to look for, a node checks only the first partition of a call.
+				if _, err := f.router.Send(ctx, node, &call{Op: opKnows, Shards: []int32{p}}, 0); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 	}
 	all, err := route.DoAll(ctx, *f.router, "transactions", query)

@@ -26,7 +26,8 @@ func Visit[S shard.State](ctx context.Context, shards *shard.Set[S], topic Topic
 
 // ListAll returns a node's listing, which covers every partition that the request names. complete is false if the node
 // has release 0.5.0 or older, which silently omits the partitions that it does not lead. The listing is then repeated
-// between two calls of leadsAll, which must fail unless the node leads those partitions.
+// between two calls of leadsAll, which must fail unless the node leads those partitions. Only a partition that leaves
+// and returns between those calls can still be missed.
 func ListAll[T any](list func() (items []T, complete bool, err error), leadsAll func() error) ([]T, error) {
 	items, complete, err := list()
 	if err != nil || complete {

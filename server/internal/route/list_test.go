@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-// disputed is the metadata of node 1, which can disagree with the sender about who leads.
+// disputed is the metadata of node 1, which can disagree with the sender about who leads all but the first partition.
 type disputed struct {
 	*server.Broker
 	elsewhere atomic.Bool
@@ -25,7 +24,7 @@ type disputed struct {
 
 func (d *disputed) PartitionState(topic string, p int32) (server.PartitionInfo, error) {
 	info, err := d.Broker.PartitionState(topic, p)
-	if d.elsewhere.Load() {
+	if p > 0 && d.elsewhere.Load() {
 		info.Leader = 3
 	}
 	return info, err
@@ -46,17 +45,18 @@ func withoutShards(t *testing.T, request []byte) []byte {
 
 // While leadership moves, the sender and the receiver of a listing disagree about the coordinator.
 func TestListingsAreCompleteWhileACoordinatorMoves(t *testing.T) {
+	const partitions, id = 3, "g" // The id belongs to partition 1.
 	ctx, b := t.Context(), servertest.Start(t, servertest.Unchecked()).Broker
 	view := &disputed{Broker: b}
-	groups := coordinator.New(coordinator.Options{Topics: view, Logs: b.LedLogs(), Node: 1, Now: time.Now, Partitions: 1})
+	groups := coordinator.New(coordinator.Options{Topics: view, Logs: b.LedLogs(), Node: 1, Now: time.Now, Partitions: partitions})
 	defer groups.Close()
-	txns := transactions.New(transactions.Options{Topics: view, Logs: b.LedLogs(), Marks: b.LedLogs(), Node: 1, Now: time.Now, Partitions: 1})
+	txns := transactions.New(transactions.Options{Topics: view, Logs: b.LedLogs(), Marks: b.LedLogs(), Node: 1, Now: time.Now, Partitions: partitions})
 	defer txns.Close()
-	c := &cluster{send: groups.Serve, noPause: true}
+	c := &cluster{send: groups.Serve, noPause: true, partitions: partitions}
 	g, x := c.fronts(t, time.Now)
 	offsets := []coordinator.Committed{{TopicPartition: group.TopicPartition{Topic: "t"}, Commit: group.Commit{Offset: 7}}}
-	err := errors.Join(errOf(groups.Find(ctx, "g")), g.Reset(ctx, "g", offsets),
-		errOf(txns.Find(ctx, "x")), errOf(txns.InitProducer(ctx, "x", txn.Init{Timeout: time.Minute, Producer: txn.Producer{ID: -1, Epoch: -1}})))
+	err := errors.Join(errOf(groups.Find(ctx, id)), g.Reset(ctx, id, offsets),
+		errOf(txns.Find(ctx, id)), errOf(txns.InitProducer(ctx, id, txn.Init{Timeout: time.Minute, Producer: txn.Producer{ID: -1, Epoch: -1}})))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,22 +69,35 @@ func TestListingsAreCompleteWhileACoordinatorMoves(t *testing.T) {
 		{"transactions", txns.ServeTransactions, func() (int, error) { return count(x.List(ctx, transactions.Listing{})) }},
 	} {
 		for _, older := range []bool{false, true} {
-			// The node does not lead during these requests, which count from 1.
-			for _, away := range [][]int{{}, {1}, {1, 2, 3}, {2, 3}, {3, 4}} {
+			const attempt = 2 * (1 + partitions) // the requests of a listing at an older release
+			for from := range attempt + 1 {
 				requests := 0
 				c.send = func(ctx context.Context, request []byte) ([]byte, error) {
+					view.elsewhere.Store(from <= requests && requests < from+attempt)
 					requests++
-					view.elsewhere.Store(slices.Contains(away, requests))
 					if older {
 						request = withoutShards(t, request)
 					}
 					return kind.serve(ctx, request)
 				}
 				if n, err := kind.count(); n != 1 || err != nil {
-					t.Errorf("%s, older release %t, away for requests %v: %d are listed: %v", kind.name, older, away, n, err)
+					t.Errorf("%s, older release %t, away from request %d: %d are listed: %v", kind.name, older, from, n, err)
 				}
 			}
 		}
+	}
+}
+
+// An older release also lists what has just moved to it, so two nodes can list the same entry.
+func TestListingsHaveNoDuplicates(t *testing.T) {
+	g, x := (&cluster{send: func(context.Context, []byte) ([]byte, error) {
+		return []byte(`{"Groups":[{"Group":"a"},{"Group":"b"},{"Group":"a"}],"List":[{"ID":"a"},{"ID":"b"},{"ID":"a"}]}`), nil
+	}}).fronts(t, time.Now)
+	if n, err := count(g.List(t.Context())); n != 2 || err != nil {
+		t.Errorf("%d groups are listed: %v", n, err)
+	}
+	if n, err := count(x.List(t.Context(), transactions.Listing{})); n != 2 || err != nil {
+		t.Errorf("%d transactions are listed: %v", n, err)
 	}
 }
 

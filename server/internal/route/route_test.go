@@ -42,11 +42,14 @@ type cluster struct {
 	*server.Broker       // nil: routing calls only the methods below
 	err            error // of PartitionState
 	silent         bool
-	noPause        bool // between attempts
+	partitions     int32 // 0 means 1
+	noPause        bool  // between attempts
 	send           func(ctx context.Context, request []byte) ([]byte, error)
 }
 
-func (c *cluster) Topic(string) (server.Topic, error) { return server.Topic{Partitions: 1}, nil }
+func (c *cluster) Topic(string) (server.Topic, error) {
+	return server.Topic{Partitions: max(c.partitions, 1)}, nil
+}
 
 func (c *cluster) EnsureInternalTopic(context.Context, server.TopicSpec) (server.Topic, error) {
 	return c.Topic("")
