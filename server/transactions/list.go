@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -128,9 +129,11 @@ func (l *Listing) has(e *entry) bool { return l.hasID(e.t.ID) && !(l.Open && e.t
 func (l *Listing) hasID(id string) bool { return id > l.After && strings.HasPrefix(id, l.Prefix) }
 
 func (l *Listing) cut(list []Description) []Description {
-	slices.SortFunc(list, func(a, b Description) int { return strings.Compare(a.ID, b.ID) })
-	// An older release also lists an id that has just moved to it.
-	list = slices.CompactFunc(list, func(a, b Description) bool { return a.ID == b.ID && a.Producer == b.Producer })
+	slices.SortFunc(list, func(a, b Description) int {
+		return cmp.Or(strings.Compare(a.ID, b.ID), cmp.Compare(b.Changed, a.Changed))
+	})
+	// An older release also lists an id that has just moved to it. The newest description stays.
+	list = slices.CompactFunc(list, func(a, b Description) bool { return a.ID == b.ID && (a.Request == nil) == (b.Request == nil) })
 	if l.Limit > 0 && len(list) > l.Limit {
 		list = slices.Clip(list[:l.Limit])
 	}

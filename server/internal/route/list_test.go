@@ -91,13 +91,14 @@ func TestListingsAreCompleteWhileACoordinatorMoves(t *testing.T) {
 // An older release also lists what has just moved to it, so two nodes can list the same entry.
 func TestListingsHaveNoDuplicates(t *testing.T) {
 	g, x := (&cluster{send: func(context.Context, []byte) ([]byte, error) {
-		return []byte(`{"Groups":[{"Group":"a"},{"Group":"b"},{"Group":"a"}],"List":[{"ID":"a"},{"ID":"b"},{"ID":"a"}]}`), nil
+		return []byte(`{"Groups":[{"Group":"a"},{"Group":"b"},{"Group":"a"}],"List":[{"ID":"a"},{"ID":"b"},{"ID":"a","Producer":{"Epoch":1},"Changed":1}]}`), nil
 	}}).fronts(t, time.Now)
 	if n, err := count(g.List(t.Context())); n != 2 || err != nil {
 		t.Errorf("%d groups are listed: %v", n, err)
 	}
-	if n, err := count(x.List(t.Context(), transactions.Listing{})); n != 2 || err != nil {
-		t.Errorf("%d transactions are listed: %v", n, err)
+	list, err := x.List(t.Context(), transactions.Listing{Limit: 2})
+	if err != nil || len(list) != 2 || list[0].Producer.Epoch != 1 || list[1].ID != "b" {
+		t.Errorf("the transactions are %+v: %v", list, err)
 	}
 }
 
