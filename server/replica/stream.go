@@ -169,6 +169,7 @@ func (r *Replica) stageErasures(keys []record.KeyDigest, purge bool) (p *Pending
 		return nil, nil
 	}
 	now := r.moment(true)
+	r.endYieldIfDue(now)
 	if err := cmp.Or(r.down, r.st.CheckErasure(now.earliest), r.checkLimits(record.HeaderLen)); err != nil {
 		return nil, err
 	}
