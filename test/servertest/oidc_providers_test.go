@@ -87,15 +87,16 @@ func providerShapes() map[string]providerShape {
 	}
 }
 
-// The flags that docs/operations/IDENTITY-PROVIDERS.md gives for each provider accept its tokens.
+// The flags that docs/reference/AUTHENTICATION.md gives for each provider accept its tokens.
 func TestDocumentedProviders(t *testing.T) {
 	parallel(t)
-	page, err := os.ReadFile("../../docs/operations/IDENTITY-PROVIDERS.md")
+	page, err := os.ReadFile("../../docs/reference/AUTHENTICATION.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, settings, _ := strings.Cut(string(page), "\n## Settings per provider\n")
 	shapes := providerShapes()
-	sections := regexp.MustCompile("(?s)\n### ([^\n]+)\n.*?```text\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	sections := regexp.MustCompile("(?s)\n### ([^\n]+)\n.*?```text\n(.*?)```").FindAllStringSubmatch(settings, -1)
 	if len(sections) != len(shapes) {
 		t.Fatalf("%d providers are documented, %d are tested", len(sections), len(shapes))
 	}
