@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -44,14 +45,32 @@ func (p backupPage) run(commands []command) {
 	}
 }
 
-// TestBackupPages follows BACKUP.md, and then restores a deleted topic in both ways of TOPIC-RESTORE.md.
-func TestBackupPages(t *testing.T) {
-	backup := shellCommands(t, "../../docs/operations/BACKUP.md")
-	restore := shellCommands(t, "../../docs/operations/TOPIC-RESTORE.md")
-	fromPoint := 0
-	for fromPoint < len(restore) && !strings.Contains(restore[fromPoint].line, "--from") {
-		fromPoint++
+// sectionCommands returns the commands below the given headings of an operations page, without those of subsections.
+func sectionCommands(t *testing.T, page string, headings ...string) (commands []command) {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/operations/" + page + ".md")
+	if err != nil {
+		t.Fatal(err)
 	}
+	for _, heading := range headings {
+		_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n##")
+		found := shellCommands(t, writeTemp(t, section))
+		if len(found) == 0 {
+			t.Fatalf("%s has no commands below %q", page, heading)
+		}
+		commands = append(commands, found...)
+	}
+	return commands
+}
+
+// TestBackupPages takes the full backups of BACKUP.md. It then follows RESTORE.md: it restores the cluster, backs up the
+// surviving replicas, and restores a deleted topic in both ways.
+func TestBackupPages(t *testing.T) {
+	backup := sectionCommands(t, "BACKUP", "Take a full backup", "Back up to an object store")
+	restore := sectionCommands(t, "RESTORE", "Restore a full backup", "If a majority of the disks is lost")
+	fromPoint := sectionCommands(t, "RESTORE", "Restore from the continuous backup", "If the topic exists")
+	fromBackup := sectionCommands(t, "RESTORE", "Restore from another backup")
 	store := s3test.Start(t)
 	next, secretFile := withSecured(t)
 	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) {
@@ -84,11 +103,12 @@ func TestBackupPages(t *testing.T) {
 	}
 
 	page.run(backup)
+	page.run(restore)
 	wantOrders("--server", nextAddress, "--secret-file", secretFile)
 	must(t, "", "cluster", "backup", "backups/rescued", "--verify")
 	must(t, "", "cluster", "backup", store.URL("monday"), "--verify")
 
-	for _, commands := range [][]command{restore[:fromPoint], restore[fromPoint:]} {
+	for _, commands := range [][]command{fromPoint, fromBackup} {
 		must(t, "", "topic", "delete", "orders")
 		page.run(commands)
 		wantOrders()
@@ -110,7 +130,7 @@ func TestDamagedBackupPage(t *testing.T) {
 		store.Set(key, bytes.ReplaceAll(data, []byte("debug record"), []byte("debug RECORD")))
 	}
 	page := backupPage{t: t, variables: map[string]string{"STORE": store.URL("")}}
-	for _, c := range shellCommands(t, "../../docs/operations/DAMAGED-BACKUP.md") {
+	for _, c := range sectionCommands(t, "RESTORE", "Restore a damaged backup") {
 		t.Setenv("CHRONIK_SERVER", servertest.Start(t).URL)
 		page.run([]command{c})
 		if got := must(t, "", "consume", "payments"); got != "payments record\n" {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
@@ -34,24 +33,22 @@ func TestOperationsPages(t *testing.T) {
 	bin := t.TempDir()
 	installCommand(t, bin)
 	for name, follow := range map[string]func(*pastedPage){
-		"operations/CLUSTER":           followCluster,
-		"guides/WEBHOOKS":              followWebhooks,
-		"operations/CONTINUOUS-BACKUP": followContinuousBackup,
-		"operations/TIERED-STORAGE":    followTieredStorage,
-		"operations/OBJECT-STORAGE":    followObjectStorage,
-		"operations/MIRRORING":         followMirroring,
-		"operations/RACKS":             followRacks,
-		"operations/QUOTAS":            followQuotas,
-		"operations/AUDIT":             followAudit,
-		"guides/SHIPPERS":              followShippers,
-		"guides/MIGRATING":             followMigrating,
-		"guides/KAFKA":                 followKafka,
-		"operations/REPLICATION":       followReplication,
-		"operations/MONITORING":        followMonitoring,
-		"operations/STANDBY":           followStandby,
-		"operations/TRACING":           followTracing,
-
-		"operations/BACKUP-VERIFICATION": followVerification,
+		"operations/CLUSTER":        followCluster,
+		"guides/WEBHOOKS":           followWebhooks,
+		"operations/BACKUP":         followBackup,
+		"operations/RESTORE":        followRestore,
+		"operations/OBJECT-STORAGE": followObjectStorage,
+		"operations/MIRRORING":      followMirroring,
+		"operations/RACKS":          followRacks,
+		"operations/QUOTAS":         followQuotas,
+		"operations/AUDIT":          followAudit,
+		"guides/SHIPPERS":           followShippers,
+		"guides/MIGRATING":          followMigrating,
+		"guides/KAFKA":              followKafka,
+		"operations/REPLICATION":    followReplication,
+		"operations/MONITORING":     followMonitoring,
+		"operations/STANDBY":        followStandby,
+		"operations/TRACING":        followTracing,
 	} {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			t.Parallel()
@@ -242,46 +239,10 @@ func followWebhooks(p *pastedPage) {
 	p.run("queue test", "thanks[redacted]") // the node hides the key that the endpoint repeats
 }
 
-func followContinuousBackup(p *pastedPage) {
-	p.withStore()
-	p.replace("2026-12-29 09:00", time.Now().Add(2*time.Hour).Format("2006-01-02 15:04"))
-	serve := p.take("chronik serve")
-	p.start(1, serve)
-	p.do("seq 2 | chronik produce orders")
-	p.run("storage backup")
-
-	p.wipe(1)
-	p.start(1, "chronik serve") // without a store, so that only one cluster has points
-	p.run("--at ")
-	p.do("chronik consume orders", "1\n2\n")
-
-	p.wipe(1)
-	p.start(1, serve)
-	p.run("--attach")
-	p.do("chronik consume orders", "1\n2\n")
-}
-
 // onSecondMachine moves the page's second local node to the second machine, and the first one to the first.
 func (p *pastedPage) onSecondMachine() {
 	p.replace("127.0.0.1:8180", "node2:8080", "127.0.0.1:9180", "node2:9092", "127.0.0.1:7180", "node2:7070",
 		"127.0.0.1:9092", "node1:9092", "data-trial", "data")
-}
-
-// followVerification makes the trial restore with a full backup, and then with a continuous one in a directory.
-func followVerification(p *pastedPage) {
-	p.onSecondMachine()
-	store := "file://" + p.t.TempDir()
-	p.start(1, "chronik serve --object-store "+store)
-	p.do("seq 2 | chronik produce orders\nchronik cluster backup backups/monday\necho 3 | chronik produce orders\nchronik storage backup")
-	serve, restore := p.take("chronik serve"), p.take("cluster restore")
-	for backup, records := range map[string]string{"backups/monday": "\n1\n2\n", store: "\n1\n2\n3\n"} {
-		p.start(2, serve)
-		if got := p.do(strings.Replace(restore, "backups/monday", backup, 1)); !strings.HasSuffix("\n"+got, records) {
-			p.t.Errorf("the trial restore of %s prints %s", backup, got)
-		}
-		p.wipe(2)
-	}
-	p.run("storage verify", "completely")
 }
 
 func followStandby(p *pastedPage) {
@@ -312,23 +273,6 @@ func followTracing(p *pastedPage) {
 	wait.Until(p.t, "both attempts are exported", func() bool { return strings.Count(spans.String(), "deliver mails") == 2 })
 	p.stop(1)
 	p.take("collector.example.com")
-}
-
-func followTieredStorage(p *pastedPage) {
-	store := s3test.Start(p.t)
-	n := servertest.Start(p.t, servertest.WithConfig(func(c *config.Config) { c.ObjectStore = store.URL("chronik") }))
-	p.do("CHRONIK_SERVER=" + n.URL)
-	p.run("topic create", "remote.storage.enable")
-	p.run("remote.log.copy.disable")
-	p.run("remote.storage.enable=false")
-}
-
-func followObjectStorage(p *pastedPage) {
-	store := p.withStore()
-	p.run("storage check")
-	if left := store.Objects(); len(left) > 0 {
-		p.t.Errorf("the check left %d objects", len(left))
-	}
 }
 
 func followMirroring(p *pastedPage) {
