@@ -10873,8 +10873,8 @@ components:
       retryable: false
       outcome: not_applied
       description: >-
-        `expect_offset`, `fence`, `Producer-Seq` and Kafka record batches apply to one partition. Add `partition`.
-        So does `expect_key_offset` for a key that has records in several partitions.
+        `expect_offset`, `fence`, `Producer-Seq` and Kafka record batches apply to one partition, so add the `partition`
+        parameter. `expect_key_offset` also needs `partition` if the key has records in several partitions.
     transactional_batch:
       title: Transactional and control batches are not accepted here
       status: 400
@@ -11072,8 +11072,8 @@ components:
       retryable: true
       outcome: not_applied
       description: >-
-        The request body was idle for longer than `--body-timeout`, or `--lines-timeout` for a line-based body. Retry
-        without pausing.
+        The request body was idle for longer than `--body-timeout`, or `--lines-timeout` for a line-based body. Retry,
+        and send the body without long pauses.
     topic_exists:
       title: The topic already exists
       status: 409
@@ -11119,7 +11119,9 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: Select an earlier point with `at`, or accept stale partitions with `allow_stale`.
+      description: >-
+        Select an earlier restore point with `at`. Or set `allow_stale` to accept older data for the partitions that
+        were unavailable when the point was created.
     object_store_not_configured:
       title: No object store is configured
       status: 409
@@ -11131,7 +11133,9 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: The detail names the cluster that was restored with `--attach`, and what to do.
+      description: >-
+        Another cluster was restored from this backup with `--attach`, and now writes to it. `detail` names that cluster
+        and says what to do.
     not_restoring:
       title: No restore is in progress
       status: 409
@@ -11176,7 +11180,8 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: Remove unused members, and send the same `member` with each poll.
+      description: >-
+        Remove unused members. Send the same `member` with each poll, so that the poll does not add a new member.
     acknowledged:
       title: The records are already acknowledged
       status: 409
@@ -11215,27 +11220,33 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: The stream has another type or other settings, or a higher `Stream-Seq`. `HEAD` shows its settings.
+      description: >-
+        The existing Durable Stream has a different content type or different settings, or has already seen a higher
+        `Stream-Seq`. A `HEAD` request shows the stream's settings.
     stream_closed:
       title: The key's stream is closed
       status: 409
       retryable: false
       outcome: not_applied
       description: >-
-        The record at `current_offset` has closed the key's stream. Write to another key, or erase this key to start it
-        again.
+        The record at `current_offset` has closed the key, so the key accepts no more records. Write to another key, or
+        erase this key to use it again.
     record_lost:
       title: The key's newest record was lost
       status: 409
       retryable: false
       outcome: not_applied
-      description: The record was damaged and has been set aside, so an older value would be wrong. Write or delete the key again.
+      description: >-
+        The key's newest record was damaged and has been removed from the log, and returning an older value would be
+        wrong. Write or delete the key again.
     stream_replaced:
       title: The offset does not belong to this stream
       status: 410
       retryable: false
       outcome: not_applied
-      description: The stream was created again, or a restore or recovery has removed messages that the client has read. Start again at `-1`.
+      description: >-
+        The Durable Stream was re-created, or a restore or recovery has removed messages that the client has read. Read
+        again from the beginning, with the offset `-1`.
     offset_trimmed:
       title: The offset was trimmed
       status: 410
@@ -11278,8 +11289,8 @@ components:
       retryable: false
       outcome: not_applied
       description: >-
-        Send a smaller body, or raise `--max-record-bytes` or `--max-batch-bytes`. If an NDJSON upload has too many
-        unread results, use `Prefer: return=minimal`.
+        Send a smaller body, or raise `--max-record-bytes` or `--max-batch-bytes`. An NDJSON upload also gets this error
+        if the client leaves too many per-line results unread. Avoid those results with `Prefer: return=minimal`.
     record_too_large:
       title: The record or batch is too large
       status: 413
@@ -11335,8 +11346,8 @@ components:
       retryable: true
       outcome: not_applied
       description: >-
-        The request bodies held by the node have reached `--max-in-flight-bytes`, or its responses twice that. Retry after
-        `Retry-After` and reduce concurrency.
+        The request bodies that the node holds have reached `--max-in-flight-bytes`, or the responses that it holds have
+        reached twice that amount. Retry after `Retry-After` and reduce concurrency.
     internal:
       title: An internal error occurred
       status: 500
@@ -11356,7 +11367,8 @@ components:
       status: 501
       retryable: false
       outcome: not_applied
-      description: Chronik serves neither the forks nor the subscriptions of Durable Streams.
+      description: >-
+        Chronik does not implement two features of the Durable Streams protocol: forks and subscriptions.
     not_leader:
       title: This node is not the partition's leader
       status: 503
@@ -11443,7 +11455,8 @@ components:
       status: 404
       retryable: false
       outcome: not_applied
-      description: Check the name with `GET /v1/queues`. To create the queue, use PUT, or receive with `topics`.
+      description: >-
+        Check the name with `GET /v1/queues`. To create the queue, use PUT, or send a receive request that has `topics`.
     invalid_queue:
       title: The queue's name or settings are not valid
       status: 400
@@ -11461,14 +11474,15 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: Choose another name, or delete the group or queue that has this one.
+      description: >-
+        Choose another name, or delete the group or queue that has this name.
     job_state:
       title: The job's state does not allow this
       status: 409
       retryable: false
       outcome: not_applied
       description: >-
-        The job has ended, or is locked. `detail` names its state. Look it up before you try again.
+        The job has ended, or is locked by a worker. `detail` names its state. Look the job up before you try again.
     push_not_configured:
       title: The queue has no push endpoint
       status: 409
@@ -11508,13 +11522,17 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: Passwords and large responses are not kept for a retry. To apply the request again, use a new key.
+      description: >-
+        The earlier response cannot be returned again, because responses that are large or contain a password are not
+        stored. To apply the request again, use a new `Idempotency-Key`.
     outcome_lost:
       title: An earlier request with this Idempotency-Key may have been applied
       status: 500
       retryable: false
       outcome: unknown
-      description: Its result was lost, for example in a crash. Check the current state, and use a new key to repeat the request.
+      description: >-
+        The result of the earlier request was lost, for example in a crash. Check the current state, and use a new
+        `Idempotency-Key` to repeat the request.
     not_upgraded:
       title: Not all nodes support this feature yet
       status: 409
@@ -11526,7 +11544,9 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: The record is or will be delivered again. Renew locks in time, or use a longer `lock_ms`.
+      description: >-
+        The worker held the job for longer than its lock, so the job has been or will be delivered again. Renew locks in
+        time, or use a longer `lock_ms`.
     queue_exists:
       title: The queue already exists
       status: 412
@@ -11556,7 +11576,8 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: Promote the mirror's topics, and then delete it.
+      description: >-
+        Promote the mirror's topics, which ends their copying, and then delete the mirror.
     promotion_blocked:
       title: The promotion is blocked
       status: 409
@@ -11574,7 +11595,9 @@ components:
       status: 503
       retryable: true
       outcome: not_applied
-      description: Retry at the other cluster. During a planned promotion, both reject changes for a few seconds.
+      description: >-
+        Send the request to the other cluster of the pair (the source or its standby). During a planned promotion, both
+        clusters reject changes for a few seconds.
     source_unavailable:
       title: The mirror's source is unavailable
       status: 503

@@ -22,7 +22,7 @@ import (
 	"github.com/chroniklog/chronik/test/manual"
 )
 
-// docs/reference/ERRORS.md lists every code of problem.Table with its description from openapi.yaml.
+// docs/reference/ERRORS.md lists every code of problem.Table with its title, and its description from openapi.yaml.
 func TestReferenceErrors(t *testing.T) {
 	t.Parallel()
 	described := readDescription(t).Parts.Problems
@@ -30,7 +30,7 @@ func TestReferenceErrors(t *testing.T) {
 		return cmp.Or(cmp.Compare(a.Status, b.Status), cmp.Compare(a.Code, b.Code))
 	})
 	var table strings.Builder
-	table.WriteString("| Code | Status | Retryable | Cause and remedy |\n|-|-|-|-|\n")
+	table.WriteString("| Code | Status | Retryable | Meaning | Cause and remedy |\n|-|-|-|-|-|\n")
 	for _, r := range rows {
 		remedy := described[r.Code].Description
 		if remedy == "" || strings.ContainsAny(remedy, "|\n") {
@@ -43,7 +43,7 @@ func TestReferenceErrors(t *testing.T) {
 		if r.Outcome == problem.Unknown {
 			retryable += ", outcome `unknown`"
 		}
-		fmt.Fprintf(&table, "| `%s` | %d | %s | %s |\n", r.Code, r.Status, retryable, remedy)
+		fmt.Fprintf(&table, "| `%s` | %d | %s | %s | %s |\n", r.Code, r.Status, retryable, r.Title, remedy)
 	}
 	manual.CheckSection(t, "../docs/reference/ERRORS.md", "codes", table.String())
 }
@@ -108,27 +108,27 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Records per JSON batch", Value: manual.Count(c.MaxBatchRecords), Flag: "--max-batch-records"},
 		{Name: "Body of an administrative request", Value: manual.Size(l.MaxControlBytes)},
 		{Name: "Compression ratio of a body above 1 MiB", Value: manual.Count(l.MaxRatio)},
-		{Name: "Pause within a request body", Value: manual.Duration(c.BodyTimeout), Flag: "--body-timeout"},
-		{Name: "Pause within a streamed upload", Value: manual.Duration(c.LinesTimeout), Flag: "--lines-timeout"},
+		{Name: "Pause of the client while it sends a request body", Value: manual.Duration(c.BodyTimeout), Flag: "--body-timeout"},
+		{Name: "Pause of the client while it streams a body of lines", Value: manual.Duration(c.LinesTimeout), Flag: "--lines-timeout"},
 		{Name: "Wait for a write to be acknowledged", Value: manual.Duration(l.AppendTimeout)},
 		{Name: "`Idempotency-Key`", Value: manual.Size(partition.MaxIdempotencyKey)},
 		{Name: "Producer name", Value: manual.Size(meta.MaxProducerName)},
-		{Name: "Fence token", Value: manual.Size(partition.MaxFenceToken)},
+		{Name: "Fence token (locks out a partition's previous writer)", Value: manual.Size(partition.MaxFenceToken)},
 		{Name: "Records per JSON page", Value: manual.Count(l.MaxReadRecords)},
 		{Name: "`max_bytes` of a read", Value: manual.Size(l.MaxReadBytes)},
 		{Name: "`wait` of a long poll", Value: manual.Duration(l.MaxWait)},
 		{Name: "Topics per read or group poll", Value: manual.Count(read.MaxTopics)},
-		{Name: "Partitions that one read can follow", Value: manual.Count(read.MaxPartitions)},
+		{Name: "Partitions in which one read can wait for new records", Value: manual.Count(read.MaxPartitions)},
 		{Name: "`where` expression", Value: manual.Size(search.MaxExpression)},
 		{Name: "Concurrent searches per node", Value: manual.Count(l.MaxScans)},
-		{Name: "Open searches per node, paused ones included", Value: manual.Count(l.MaxScans * read.OpenScansPerSlot)},
+		{Name: "Open searches per node, including searches that wait for their client", Value: manual.Count(l.MaxScans * read.OpenScansPerSlot)},
 		{Name: "Items per page of a list", Value: manual.Count(l.MaxPage)},
 		{Name: "Group id", Value: manual.Size(maxGroupID)},
 		{Name: "Records per group poll", Value: manual.Count(min(l.MaxReadRecords, group.MaxAckPartitions))},
 		{Name: "Session timeout of a group member", Value: manual.Duration(minSession) + " to " + manual.Duration(maxSession)},
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
 		{Name: "Records per receive from a queue", Value: manual.Count(min(l.MaxReadRecords, recordjson.MaxReceipts))},
-		{Name: "Receipts per request", Value: manual.Count(recordjson.MaxReceipts)},
+		{Name: "Receipts (handles of received jobs) per request to a queue", Value: manual.Count(recordjson.MaxReceipts)},
 		{Name: "Lifetime of a signed URL", Value: manual.Count(maxSignedSeconds/(24*3600)) + " days"},
 		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
 		{Name: "Partitions per transaction", Value: manual.Count(write.MaxTransactionPartitions)},

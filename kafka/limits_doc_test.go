@@ -13,7 +13,7 @@ func TestReferenceLimits(t *testing.T) {
 	manual.CheckSection(t, "../docs/reference/LIMITS.md", "kafka", manual.LimitTable([]manual.Limit{
 		{Name: "Produce request", Value: manual.Size(l.FrameBytes)},
 		{Name: "Any other request", Value: manual.Size(l.RequestBytes)},
-		{Name: "Fetch response; down to 16 MiB with less memory for requests in flight", Value: manual.Size(l.FetchBytes)},
+		{Name: "Fetch response (as low as 16 MiB if `--max-in-flight-bytes` is small)", Value: manual.Size(l.FetchBytes)},
 		{Name: "Fetch sessions per node", Value: manual.Count(l.FetchSessions)},
 		{Name: "Share sessions per node", Value: manual.Count(l.ShareSessions)},
 		{Name: "Partitions of a share session", Value: manual.Count(sessionParts)},

@@ -21,8 +21,8 @@ type StorageCmd struct {
 	Status  StorageStatusCmd  `cmd:"" help:"Show the newest and the verified restore point, any damage, and each node's upload lag and errors."`
 	Points  StoragePointsCmd  `cmd:"" help:"List restore points."`
 	Backup  StorageBackupCmd  `cmd:"" help:"Create a restore point now."`
-	Verify  StorageVerifyCmd  `cmd:"" help:"Read the whole backup back now, and repair what the disks still have."`
-	Confirm StorageConfirmCmd `cmd:"" help:"Confirm a change of the backup that could be an accident."`
+	Verify  StorageVerifyCmd  `cmd:"" help:"Check the whole backup now, and repair damage from the records that are still on the nodes' disks."`
+	Confirm StorageConfirmCmd `cmd:"" help:"Confirm new backup settings, a loss of restore points, or a new owner of the backup."`
 }
 
 // StorageCheckCmd tests an object store.

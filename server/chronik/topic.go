@@ -20,7 +20,7 @@ type TopicCmd struct {
 	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or replication factor, or add partitions."`
 	Delete   TopicDeleteCmd   `cmd:"" aliases:"rm" help:"Delete topics and their records."`
 	Erase    TopicEraseCmd    `cmd:"" help:"Erase all records of one key."`
-	Erasure  TopicErasureCmd  `cmd:"" help:"Show what still has the records of an erased key."`
+	Erasure  TopicErasureCmd  `cmd:"" help:"Show where records of an erased key are still stored."`
 	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from a backup."`
 	Sign     TopicSignCmd     `cmd:"" help:"Print an expiring URL that reads or writes a topic without credentials."`
 }

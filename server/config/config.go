@@ -61,7 +61,7 @@ type Node struct {
 
 	ShutdownTimeout time.Duration `name:"shutdown-timeout" env:"CHRONIK_SHUTDOWN_TIMEOUT" default:"30s" help:"How long requests in flight may take to finish after SIGTERM."`
 	ShutdownDelay   time.Duration `name:"shutdown-delay" env:"CHRONIK_SHUTDOWN_DELAY" default:"0s" help:"How long to keep serving after SIGTERM while /readyz fails, so that load balancers can remove the node."`
-	ShutdownHold    time.Duration `name:"shutdown-hold" env:"CHRONIK_SHUTDOWN_HOLD" default:"0s" help:"Maximum time to wait after SIGTERM, before --shutdown-delay, until all other nodes have been up and in sync for a while."`
+	ShutdownHold    time.Duration `name:"shutdown-hold" env:"CHRONIK_SHUTDOWN_HOLD" default:"0s" help:"Maximum time that the node keeps running after SIGTERM while it waits for all other nodes to be up and in sync. --shutdown-delay starts after this wait."`
 }
 
 // Cluster is how the node finds others. With neither Peers nor Join set, it is
@@ -82,7 +82,7 @@ type Topics struct {
 	DefaultReplicationFactor int16 `name:"default-replication-factor" env:"CHRONIK_DEFAULT_REPLICATION_FACTOR" default:"0" placeholder:"N" help:"Default number of replicas for new topics. 0 means 3, or the number of nodes if there are fewer."`
 	MinInsyncReplicas        int16 `name:"min-insync-replicas" env:"CHRONIK_MIN_INSYNC_REPLICAS" default:"0" placeholder:"N" help:"Replicas that must sync a record before it is acknowledged with acks=all. 0 means 2 for topics with three or more replicas, otherwise 1."`
 
-	ASCIIHeaders bool `name:"ascii-headers" env:"CHRONIK_ASCII_HEADERS" help:"Escape names and reasons in the headers of dead letters and schedule records, for consumers that accept only printable ASCII. Use the same value on every node."`
+	ASCIIHeaders bool `name:"ascii-headers" env:"CHRONIK_ASCII_HEADERS" help:"Escape the queue name and failure reason in the headers of dead letters, and the schedule name in the headers of scheduled records, for consumers that accept only printable ASCII. Use the same value on every node."`
 
 	GroupInitialDelay time.Duration `name:"group-initial-delay" env:"CHRONIK_GROUP_INITIAL_DELAY" default:"3s" help:"How long an empty consumer group waits for more members before its first rebalance."`
 
@@ -96,13 +96,13 @@ type Topics struct {
 
 // Limits bound what clients can make the node hold at once.
 type Limits struct {
-	MemoryLimit Bytes `name:"memory-limit" env:"CHRONIK_MEMORY_LIMIT" default:"0" help:"Memory limit for the process and Go's garbage collector. Sizes left at 0 are derived from it. 0 means GOMEMLIMIT, or 90% of the container's or machine's memory."`
+	MemoryLimit Bytes `name:"memory-limit" env:"CHRONIK_MEMORY_LIMIT" default:"0" help:"Memory limit for the process and Go's garbage collector. Memory settings that are left at 0 are derived from this limit. 0 means GOMEMLIMIT, or 90% of the container's or machine's memory."`
 
 	MaxRecordBytes   Bytes `name:"max-record-bytes" env:"CHRONIK_MAX_RECORD_BYTES" default:"1MiB" help:"Maximum record size. Larger records are rejected with 413."`
 	MaxBatchBytes    Bytes `name:"max-batch-bytes" env:"CHRONIK_MAX_BATCH_BYTES" default:"10MiB" help:"Maximum batch size, compressed or uncompressed. Larger batches are rejected with 413."`
 	MaxBatchRecords  int   `name:"max-batch-records" env:"CHRONIK_MAX_BATCH_RECORDS" default:"10000" help:"Maximum number of records in a batch."`
 	MaxInFlightBytes Bytes `name:"max-in-flight-bytes" env:"CHRONIK_MAX_IN_FLIGHT_BYTES" default:"0" help:"Memory for request bodies in flight. Further requests are rejected with 429. 0 means 1/16 of the memory limit, at most 256MiB."`
-	ClientStateBytes Bytes `name:"client-state-bytes" env:"CHRONIK_CLIENT_STATE_BYTES" default:"0" help:"Memory for HTTP producer names, and as much each for consumer groups and Kafka transactional ids. Producer sequences get four times as much. At the limit, new ones are rejected. 0 means 1/16 of the memory limit."`
+	ClientStateBytes Bytes `name:"client-state-bytes" env:"CHRONIK_CLIENT_STATE_BYTES" default:"0" help:"Memory for each of three tables: HTTP producer names, consumer groups and Kafka transactional ids. The sequence numbers of idempotent producers get four times as much. A full table rejects new entries. 0 means 1/16 of the memory limit."`
 	MaxConnections   int   `name:"max-connections" env:"CHRONIK_MAX_CONNECTIONS" default:"16384" help:"Maximum number of client connections. Further connections wait to be accepted."`
 	MaxPartitions    int   `name:"max-partitions" env:"CHRONIK_MAX_PARTITIONS" default:"100000" help:"Maximum number of partitions across all topics."`
 
@@ -114,23 +114,23 @@ type Limits struct {
 type Storage struct {
 	TailCacheBytes         Bytes         `name:"tail-cache-bytes" env:"CHRONIK_TAIL_CACHE_BYTES" default:"0" help:"Cache for the newest batches of all partitions. 0 means 1/16 of the memory limit, at most 16MiB."`
 	JournalBytes           Bytes         `name:"journal-bytes" env:"CHRONIK_JOURNAL_BYTES" default:"64MiB" help:"Size of each file of the shared journal."`
-	CommitDepth            int           `name:"commit-depth" env:"CHRONIK_COMMIT_DEPTH" default:"0" help:"Commit cycles that may be synced at the same time, at most 8. 0 chooses the number from the measured time of a sync."`
+	CommitDepth            int           `name:"commit-depth" env:"CHRONIK_COMMIT_DEPTH" default:"0" help:"Number of commit cycles (groups of writes that share an fsync) that may be synced at the same time, at most 8. 0 chooses the number from the measured time of a sync."`
 	MaxUnwrittenBytes      Bytes         `name:"max-unwritten-bytes" env:"CHRONIK_MAX_UNWRITTEN_BYTES" default:"0" help:"Maximum bytes that are in the journal but not yet in segment files. Producers wait at this limit. 0 means 1/8 of the memory limit, at most 256MiB."`
 	CompactionBytes        Bytes         `name:"compaction-bytes" env:"CHRONIK_COMPACTION_BYTES" default:"0" help:"Memory for the keys of one compaction pass. 0 means 1/16 of the memory limit, at most 64MiB."`
-	IdempotencyBytes       Bytes         `name:"idempotency-bytes" env:"CHRONIK_IDEMPOTENCY_BYTES" default:"0" help:"Memory for the idempotency keys of all partitions. The rest of their windows is on disk. 0 means 1/16 of the memory limit, at most 1GiB."`
+	IdempotencyBytes       Bytes         `name:"idempotency-bytes" env:"CHRONIK_IDEMPOTENCY_BYTES" default:"0" help:"Memory for the idempotency keys of all partitions. Keys that do not fit are kept on disk. 0 means 1/16 of the memory limit, at most 1GiB."`
 	MaxOpenFiles           int           `name:"max-open-files" env:"CHRONIK_MAX_OPEN_FILES" default:"1024" help:"Maximum number of open segment files."`
 	RetentionCheckInterval time.Duration `name:"retention-check-interval" env:"CHRONIK_RETENTION_CHECK_INTERVAL" default:"1m" help:"How often retention and compaction check for work."`
 
 	ObjectStore               string        `name:"object-store" env:"CHRONIK_OBJECT_STORE" placeholder:"URL" help:"Object store for the continuous backup, the same on every node: s3://BUCKET/PREFIX?region=R&credentials=env, or file:///DIR."`
-	ObjectStoreUploadInterval time.Duration `name:"object-store-upload-interval" env:"CHRONIK_OBJECT_STORE_UPLOAD_INTERVAL" default:"1h" help:"Longest time that a record waits for its upload. A restore point or a full object uploads it sooner."`
-	ObjectStoreObjectBytes    Bytes         `name:"object-store-object-bytes" env:"CHRONIK_OBJECT_STORE_OBJECT_BYTES" default:"0" help:"Size of a full object. A node holds two in memory. 0 means 1/32 of the memory limit, at most 64MiB."`
+	ObjectStoreUploadInterval time.Duration `name:"object-store-upload-interval" env:"CHRONIK_OBJECT_STORE_UPLOAD_INTERVAL" default:"1h" help:"Longest time that a record waits to be uploaded to the object store. It is uploaded sooner when a restore point is created, or when there are enough records to fill an object."`
+	ObjectStoreObjectBytes    Bytes         `name:"object-store-object-bytes" env:"CHRONIK_OBJECT_STORE_OBJECT_BYTES" default:"0" help:"Size at which an object of records is full and is uploaded. A node holds two such objects in memory. 0 means 1/32 of the memory limit, at most 64MiB."`
 	ObjectStoreReadBytes      Bytes         `name:"object-store-read-bytes" env:"CHRONIK_OBJECT_STORE_READ_BYTES" default:"0" help:"Memory for records that are downloaded from tiered storage. 0 means 1/16 of the memory limit, at most 256MiB."`
-	ObjectStoreBandwidth      Bytes         `name:"object-store-bandwidth" env:"CHRONIK_OBJECT_STORE_BANDWIDTH" default:"0" help:"Maximum bytes per second that this node uploads, and that it copies for topic restores. 0 means no limit."`
+	ObjectStoreBandwidth      Bytes         `name:"object-store-bandwidth" env:"CHRONIK_OBJECT_STORE_BANDWIDTH" default:"0" help:"Maximum bytes per second that this node uploads to the object store. The same limit applies to the records that it copies when a topic is restored. 0 means no limit."`
 	RestorePointInterval      time.Duration `name:"restore-point-interval" env:"CHRONIK_RESTORE_POINT_INTERVAL" default:"10m" help:"How often a restore point is created in the object store, if anything has changed. 0 means only on request."`
 	RestorePointRetention     time.Duration `name:"restore-point-retention" env:"CHRONIK_RESTORE_POINT_RETENTION" default:"72h" help:"How far back restore points reach. Deleted records stay in the object store for this long, and up to 27 hours more."`
 
 	RestorePointVerifyInterval  time.Duration `name:"restore-point-verify-interval" env:"CHRONIK_RESTORE_POINT_VERIFY_INTERVAL" default:"72h" help:"How often the controller downloads and checks the whole backup. 0 means only on request."`
-	RestorePointVerifyBandwidth Bytes         `name:"restore-point-verify-bandwidth" env:"CHRONIK_RESTORE_POINT_VERIFY_BANDWIDTH" default:"16MiB" help:"Maximum bytes per second that the controller downloads to check the backup. Each request counts as 256KiB more. 0 means no limit."`
+	RestorePointVerifyBandwidth Bytes         `name:"restore-point-verify-bandwidth" env:"CHRONIK_RESTORE_POINT_VERIFY_BANDWIDTH" default:"16MiB" help:"Maximum bytes per second that the controller downloads to check the backup. Each request to the object store counts as an additional 256KiB. 0 means no limit."`
 }
 
 // Logging is the node's own log, written to stderr.
@@ -142,14 +142,14 @@ type Logging struct {
 // Security is who may talk to the node.
 type Security struct {
 	Insecure    bool   `name:"insecure" env:"CHRONIK_INSECURE" help:"Allow listening on addresses other than loopback without authentication."`
-	SecretFile  string `name:"secret-file" env:"CHRONIK_SECRET_FILE" placeholder:"FILE" help:"The cluster's secret file. Enables authentication, and TLS alongside plaintext on all addresses. If it is missing, the first node of a new cluster creates it, and ca.crt for clients."`
+	SecretFile  string `name:"secret-file" env:"CHRONIK_SECRET_FILE" placeholder:"FILE" help:"The cluster's secret file. Enables authentication, and TLS alongside plaintext on all addresses. If the file is missing, the first node of a new cluster creates the file, and also a ca.crt for clients."`
 	TLSCert     string `name:"tls-cert" env:"CHRONIK_TLS_CERT" placeholder:"FILE" help:"TLS certificate chain (PEM) to present to clients instead of the generated certificate."`
 	TLSKey      string `name:"tls-key" env:"CHRONIK_TLS_KEY" placeholder:"FILE" help:"Private key for --tls-cert."`
 	TLSClientCA string `name:"tls-client-ca" env:"CHRONIK_TLS_CLIENT_CA" placeholder:"FILE" help:"CA certificates and revocation lists for verifying client certificates (mTLS)."`
 	PeerTLSCert string `name:"peer-tls-cert" env:"CHRONIK_PEER_TLS_CERT" placeholder:"FILE" help:"TLS certificate to present to other nodes instead of the generated one. Set --peer-tls-ca on all nodes first."`
 	PeerTLSKey  string `name:"peer-tls-key" env:"CHRONIK_PEER_TLS_KEY" placeholder:"FILE" help:"Private key for --peer-tls-cert."`
 	PeerTLSCA   string `name:"peer-tls-ca" env:"CHRONIK_PEER_TLS_CA" placeholder:"FILE" help:"CA certificates and revocation lists for verifying other nodes, in addition to the secret file's CAs."`
-	PeerTLSName string `name:"peer-tls-name" env:"CHRONIK_PEER_TLS_NAME" placeholder:"NAME" help:"DNS name that every node certificate must contain. No other certificate from that CA may contain it."`
+	PeerTLSName string `name:"peer-tls-name" env:"CHRONIK_PEER_TLS_NAME" placeholder:"NAME" help:"DNS name that every node certificate must contain. The CA in --peer-tls-ca must not issue this name to anything but nodes."`
 
 	OIDCIssuer           string `name:"oidc-issuer" env:"CHRONIK_OIDC_ISSUER" placeholder:"URL" group:"Identity provider (OIDC):" help:"Issuer URL of the OpenID Connect provider whose JWTs are accepted."`
 	OIDCAudience         string `name:"oidc-audience" env:"CHRONIK_OIDC_AUDIENCE" placeholder:"NAME" group:"Identity provider (OIDC):" help:"Required audience of a JWT. Also the console's client ID, unless --oidc-client-id is set."`
@@ -173,7 +173,7 @@ type Security struct {
 	MirrorAllow []string `name:"mirror-allow" env:"CHRONIK_MIRROR_ALLOW" placeholder:"HOST:PORT" group:"Mirrors:" help:"Brokers and schema registries that mirrors may connect to: kafka1:9092, *.example.com:9093 or 10.0.0.0/8. It must include the addresses that the brokers advertise. Without it, mirroring is off. Use the same list on every node."`
 
 	TraceURL     string `name:"trace-url" env:"CHRONIK_TRACE_URL" default:"http://127.0.0.1:16686/trace/{trace_id}" group:"Browsers and the console:" help:"URL template for the console's trace links, such as a Jaeger URL. {trace_id} is replaced by the trace ID. An empty value disables the links."`
-	TracePolling bool   `name:"trace-polling" env:"CHRONIK_TRACE_POLLING" group:"Browsers and the console:" help:"Also trace the polling of the console, and the receives, polls and acknowledgements of the client libraries."`
+	TracePolling bool   `name:"trace-polling" env:"CHRONIK_TRACE_POLLING" group:"Browsers and the console:" help:"Also trace repeated background requests: the console's polling, and the client libraries' queue receives, group polls and acknowledgements."`
 }
 
 // Default returns the configuration of a node that was told nothing. It reads

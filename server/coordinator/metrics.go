@@ -64,7 +64,7 @@ func NewCollector(c *Coordinator, ends Ends) *Collector {
 		missed: d("missed_offsets", "Offsets that retention or a trim has deleted before a consumer group committed them. "+
 			"A partition's gap of one offset is not counted, because it can be a transaction marker.", "group"),
 		expiry: d("offsets_expiry_seconds", "Time until a consumer group without members loses its first committed offset.", "group"),
-		left:   d("series_left_out", "Groups and partitions omitted because of the series limit.", "of"),
+		left:   d("series_left_out", "Consumer groups and partitions that are omitted from the group metrics because of the series limit.", "of"),
 	}
 }
 

@@ -20,7 +20,7 @@ func (n *Node) registerClientState() {
 func (n *Node) registerClientTable(table string, ratio func() float64) {
 	n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "chronik_client_state_ratio",
-		Help:        "Share of --client-state-bytes that a table uses. At 1, new entries are rejected.",
+		Help:        "Fraction of its memory limit (see --client-state-bytes) that a table of client state uses. At 1, new entries are rejected.",
 		ConstLabels: prometheus.Labels{"table": table},
 	}, ratio))
 }

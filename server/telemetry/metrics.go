@@ -154,7 +154,7 @@ func (m *Metrics) storeMetrics() {
 	gauge := func(name, help string) prometheus.Gauge {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
-	m.backlog = gauge("chronik_store_backlog_bytes", "Bytes on disk in the journal but not yet in segments.")
+	m.backlog = gauge("chronik_store_backlog_bytes", "Bytes that are synced to the journal but not yet written to segment files.")
 	m.journal = gauge("chronik_store_journal_bytes", "Bytes of journal files that a recovery would read.")
 	m.retained = newCounter("chronik_store_retention_bytes_total", "Bytes of segments that retention removed.")
 	m.compacted = newCounter("chronik_store_compaction_bytes_total", "Bytes that compaction saved.")

@@ -100,7 +100,7 @@ func NewStateCollector(read func() State) *StateCollector {
 		health: prometheus.NewDesc("chronik_node_health",
 			"1 for the state of each node in the cluster: healthy, slow_disk, slow_network or probation.", []string{"node_id", "state"}, nil),
 		damage: prometheus.NewDesc("chronik_damaged_offsets",
-			"Offsets in a damaged range of this node that has not been repaired, for at most 20 ranges.", []string{"topic", "partition", "offsets"}, nil),
+			"Number of offsets in a damaged range of a log on this node, until it is repaired. At most 20 ranges are reported.", []string{"topic", "partition", "offsets"}, nil),
 		lagRecords: prometheus.NewDesc("chronik_replication_lag_records",
 			"A follower's highest lag in offsets, among the partitions that this node leads.",
 			[]string{"follower"}, nil),
@@ -126,11 +126,11 @@ func NewStateCollector(read func() State) *StateCollector {
 	c.add("chronik_transaction_oldest_seconds", "Age of the oldest open transaction in the partitions that this node leads.",
 		func(s *State) float64 { return s.OldestTransaction.Seconds() })
 	c.add("chronik_transaction_undecided_records",
-		"Most records blocked by an open transaction in any partition that this node leads.",
+		"Highest number of records that an open transaction blocks in one partition, among the partitions that this node leads.",
 		func(s *State) float64 { return float64(s.Undecided) })
 	c.add("chronik_idempotency_window_seconds", "Shortest deduplication window among the partitions that this node leads.",
 		func(s *State) float64 { return s.IdempotencyWindow.Seconds() })
-	c.add("chronik_idempotency_memory_bytes", "Memory for recent idempotency keys, and for the filters of those on disk.",
+	c.add("chronik_idempotency_memory_bytes", "Memory for recent idempotency keys, and for the lookup filters of the keys that are on disk.",
 		func(s *State) float64 { return float64(s.IdempotencyMemory) })
 	c.add("chronik_idempotency_disk_bytes", "Size of the files with the idempotency keys that are not in memory.",
 		func(s *State) float64 { return float64(s.IdempotencyDisk) })
@@ -180,7 +180,7 @@ func (c *StateCollector) addRaft() {
 		func(s *State) float64 { return float64(s.RaftLearners) })
 	c.add("chronik_raft_has_leader", "1 while this node is in contact with a controller.",
 		func(s *State) float64 { return truth(s.RaftLed) })
-	c.add("chronik_raft_stalled_seconds", "Time for which the metadata log has had work on this node and has finished none.",
+	c.add("chronik_raft_stalled_seconds", "Time for which this node's metadata log has had pending work without completing any of it.",
 		func(s *State) float64 { return s.RaftStalled.Truncate(time.Second).Seconds() })
 	c.add("chronik_controller", "1 on the controller.", func(s *State) float64 { return truth(s.Controller) })
 }

@@ -80,21 +80,24 @@ var definitions = []definition{
 	},
 	{
 		name: KeyIndex, kind: KindEnum, value: "auto", words: []string{"auto", "true", "false"}, since: 8,
-		doc: "When the topic gets a key index: auto on the first read, lookup or condition of a key, and true at once. " +
-			"With false, reads by key scan the log, unless lookups, conditions or expiry times need the index.",
+		doc: "When the topic's index for reads by key is built. With auto, the first read, lookup or conditional write by key " +
+			"builds it. With true, it is built immediately. " +
+			"With false, reads by key scan the log, unless key lookups, conditional writes or key expiry need the index anyway.",
 	},
 	{
 		name: keyTTL, value: "-1", min: -1, max: math.MaxInt64, notZero: true, since: 9,
-		doc: "Without compaction, how long after its last record a key's whole history is erased, unless that record has a ttl; " +
+		doc: "In a topic without compaction, all records of a key are erased this long after the key's last record. " +
+			"A ttl on that last record overrides this config; " +
 			"-1 means never.",
 	},
 	{
 		name: keyTTLWriters, kind: KindBool, value: "false", since: 9,
-		doc: "Whether every writer may set a ttl that erases a key's history, without the Delete permission.",
+		doc: "Whether a writer without the Delete permission may set a ttl, which erases all records of the key when it expires.",
 	},
 	{
 		name: Mirror, kind: KindSubject, since: 7, // an older node would accept writes
-		doc: "The mirror that copies the topic, which is read-only until it is promoted; only the mirror sets this config.",
+		doc: "The name of the mirror that copies this topic from another cluster. The topic is read-only until it is promoted, " +
+			"which ends the copying. Only the mirror sets this config.",
 	},
 	{
 		name: Partitioner, kind: KindEnum, value: "murmur2", words: []string{"murmur2", "crc32", "fnv1a"},
@@ -162,11 +165,11 @@ var definitions = []definition{
 	},
 	{
 		name: "flush.messages", node: "log.flush.interval.messages", value: strconv.FormatInt(math.MaxInt64, 10), min: 1, max: math.MaxInt64,
-		doc: "Any value is satisfied: every record is synced to disk before it is acknowledged.",
+		doc: "The value makes no difference, because every record is synced to disk before it is acknowledged.",
 	},
 	{
 		name: "flush.ms", node: "log.flush.interval.ms", value: strconv.FormatInt(math.MaxInt64, 10), max: math.MaxInt64,
-		doc: "Any value is satisfied: every record is synced to disk before it is acknowledged.",
+		doc: "The value makes no difference, because every record is synced to disk before it is acknowledged.",
 	},
 	{
 		name: "follower.replication.throttled.replicas", kind: KindPlaces, idle: true,
@@ -182,7 +185,7 @@ var definitions = []definition{
 	},
 	{
 		name: "local.retention.bytes", node: "log.local.retention.bytes", value: "-2", min: -2, max: math.MaxInt64,
-		doc: "With remote.storage.enable, the size of each replica above which uploaded records leave its disk; -2 means retention.bytes.",
+		doc: "With remote.storage.enable, the size of a replica above which its uploaded records are deleted from the node's disk; -2 means retention.bytes.",
 	},
 	{
 		name: "local.retention.ms", node: "log.local.retention.ms", value: "-2", min: -2, max: math.MaxInt64,

@@ -77,7 +77,7 @@ chronik_group_members{group="idle"} 0
 # TYPE chronik_group_rebalances_total counter
 chronik_group_rebalances_total{group="busy"} 2
 chronik_group_rebalances_total{group="idle"} 0
-# HELP chronik_group_series_left_out Groups and partitions omitted because of the series limit.
+# HELP chronik_group_series_left_out Consumer groups and partitions that are omitted from the group metrics because of the series limit.
 # TYPE chronik_group_series_left_out gauge
 chronik_group_series_left_out{of="groups"} 0
 chronik_group_series_left_out{of="partitions"} 0
@@ -104,7 +104,7 @@ chronik_groups{protocol="consumer",state="Reconciling"} 1
 		}
 	}
 	left := `
-# HELP chronik_group_series_left_out Groups and partitions omitted because of the series limit.
+# HELP chronik_group_series_left_out Consumer groups and partitions that are omitted from the group metrics because of the series limit.
 # TYPE chronik_group_series_left_out gauge
 chronik_group_series_left_out{of="groups"} 3
 chronik_group_series_left_out{of="partitions"} 982

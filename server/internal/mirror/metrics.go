@@ -30,11 +30,11 @@ func newCollector(s *Service) *collector {
 	return &collector{
 		s:          s,
 		lagRecords: desc("lag_records", "Offsets below the source's high watermark that are not copied, in the partitions that this node leads. It is NaN until the source has responded.", "topic"),
-		lagSeconds: desc("lag_seconds", "Time since the slowest partition that this node leads had all records of the source.", "topic"),
-		stopped:    desc("stopped_partitions", "Partitions that the mirror cannot continue. Only the controller reports it.", "reason"),
+		lagSeconds: desc("lag_seconds", "Longest time since a mirrored partition was caught up with its source, among the partitions that this node leads.", "topic"),
+		stopped:    desc("stopped_partitions", "Partitions that the mirror cannot continue to copy, by reason. Only the controller reports it.", "reason"),
 		skipped:    desc("skipped_offsets", "Offsets in the ranges that the source deleted before they were copied. Only the controller reports it."),
 		syncAge:    desc("sync_age_seconds", "Time since topics, groups, schemas or ACLs were last copied. Only the controller reports it.", "kind"),
-		rewritten:  desc("source_written_topics", "Promoted topics whose source has records that were not copied. Only the controller reports it."),
+		rewritten:  desc("source_written_topics", "Topics that are no longer mirrored (promoted), but whose source topic has records that were not copied. Only the controller reports it."),
 	}
 }
 

@@ -19,9 +19,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		return promauto.With(r).NewGauge(prometheus.GaugeOpts{Name: name, Help: help + " It is 0 except on the controller."})
 	}
 	return &metrics{
-		runs:      counter("chronik_schedule_runs_total", "Due times of schedules whose record this node has written."),
-		missed:    counter("chronik_schedule_missed_total", "Due times of schedules that this node has passed over as too late, or dropped in a change."),
-		failures:  counter("chronik_schedule_failures_total", "Failed attempts to write the record of a due time. They are retried."),
+		runs:      counter("chronik_schedule_runs_total", "Scheduled runs whose record this node has written."),
+		missed:    counter("chronik_schedule_missed_total", "Scheduled runs that this node skipped, because they were too late or because the schedule was changed."),
+		failures:  counter("chronik_schedule_failures_total", "Failed attempts to write the record of a scheduled run. They are retried."),
 		schedules: gauge("chronik_schedules", "Schedules, including paused ones."),
 		failing:   gauge("chronik_schedules_failing", "Schedules whose last due record could not be written."),
 	}

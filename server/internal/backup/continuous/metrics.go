@@ -74,8 +74,8 @@ func (m *metrics) register(s *Service) {
 	gauge("chronik_object_store_upload_lag_seconds", "How long the oldest record that this node has to upload has waited.",
 		func() float64 { return float64(s.report().UploadLagMs) / 1000 })
 	gauge("chronik_object_store_upload_interval_seconds", "The value of --object-store-upload-interval.", s.o.UploadInterval.Seconds)
-	gauge("chronik_object_store_restore_point_age_seconds", "Age of the newest restore point; NaN without one. It also grows while nothing changes.", s.pointAge)
-	gauge("chronik_object_store_restore_point_overdue_seconds", "How long ago the next restore point, or the check that nothing has changed, was due.", s.overdue)
+	gauge("chronik_object_store_restore_point_age_seconds", "Age of the newest restore point, or NaN if there is none. The age also grows in an idle cluster, which creates no restore points.", s.pointAge)
+	gauge("chronik_object_store_restore_point_overdue_seconds", "Time by which the next restore point is overdue. A check that finds no changes to back up counts as a restore point.", s.overdue)
 	gauge("chronik_object_store_stale_partitions", "Partitions that were unavailable for the newest restore point.", func() float64 {
 		if p := s.state().Newest; p != nil {
 			return float64(p.StalePartitions)
@@ -88,14 +88,14 @@ func (m *metrics) register(s *Service) {
 		}
 		return math.NaN()
 	})
-	gauge("chronik_object_store_verification_overdue_seconds", "How long ago the whole backup should have been read back again.",
+	gauge("chronik_object_store_verification_overdue_seconds", "Time by which the next verification of the whole backup is overdue.",
 		func() float64 { return s.overdueBy(s.verified()).Seconds() })
-	gauge("chronik_object_store_damaged", "Ranges of records or restore points that cannot be read and were not repaired, plus 1 if the store was emptied.", func() float64 {
+	gauge("chronik_object_store_damaged", "Number of record ranges and restore points in the backup that cannot be read and were not repaired, plus 1 if the object store was emptied.", func() float64 {
 		v := s.verified()
 		return float64(int64(v.Damaged()) + min(v.Emptied, 1))
 	})
 	s.o.Registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "chronik_object_store_repairs_total", Help: "Damaged, archived or missing objects that the verification had uploaded again, in the whole cluster.",
+		Name: "chronik_object_store_repairs_total", Help: "Objects that were uploaded again because the backup's verification found them damaged, archived or missing, in the whole cluster.",
 	}, func() float64 { return float64(s.verified().Repaired) }))
 	gauge("chronik_object_store_topic_restores", "Topics that are being restored.", func() float64 { return float64(len(s.restores.Pinned())) })
 	gauge("chronik_object_store_topic_restores_stalled", "On the controller, the topic restores that have not advanced since an attempt failed.",
@@ -161,8 +161,9 @@ type problemCollector struct {
 
 func newProblemCollector(s *Service) problemCollector {
 	return problemCollector{s, prometheus.NewDesc("chronik_object_store_problem",
-		"1 if this node's flags differ from the cluster's (settings), it cannot use the cluster's store (store), "+
-			"a copy of the cluster uses that too (copy), or a cluster restore is unfinished (restore).", []string{"cause"}, nil)}
+		"1 while the backup has a problem, by cause: this node's backup flags differ from the cluster's (settings), "+
+			"this node cannot use the cluster's object store (store), "+
+			"a copy of the cluster uses the same object store (copy), or a cluster restore is unfinished (restore).", []string{"cause"}, nil)}
 }
 
 func (c problemCollector) Describe(out chan<- *prometheus.Desc) { out <- c.desc }
