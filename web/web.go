@@ -5,7 +5,8 @@
 // static/ holds plain ES modules, so there is no build step. The libraries (preact,
 // htm, uPlot) are unmodified files in static/lib, each with its license. index.html
 // is served at "/" and every other file at "/assets/…". The API reference at "/docs"
-// is Swagger UI, started by the files in reference/. Has reports which paths exist,
+// is Swagger UI, started by the files in reference/. The manual at "/manual/" is rendered
+// by internal/manual when it is first requested. Has reports which paths exist,
 // so that the API's router still responds to unknown paths with a problem document.
 //
 // app.js is the entry point and selects the screen. The other scripts are in these
@@ -71,6 +72,7 @@ type Console struct {
 	files     map[string]*file // by URL path
 	policy    string
 	reference map[string]func() *file // by URL path
+	manual    func() map[string]*file // by URL path
 }
 
 // file is one embedded file. gzipped is made on first demand.
@@ -78,6 +80,7 @@ type file struct {
 	mediaType, tag string
 	plain          []byte
 	gzipped        func() []byte // nil where compression does not help
+	redirect       string        // the URL path that is served instead, if it is not empty
 }
 
 // errFiles means that the binary was built from a tree that is not whole.
@@ -86,7 +89,7 @@ var errFiles = errors.New("web: embedded files")
 // New makes the console of the embedded files. They are part of the program, so
 // what is wrong with them panics.
 func New() *Console {
-	c := &Console{files: make(map[string]*file), reference: referenceFiles()}
+	c := &Console{files: make(map[string]*file), reference: referenceFiles(), manual: sync.OnceValue(manualFiles)}
 	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -122,7 +125,7 @@ func (c *Console) add(name string) error {
 func newFile(mediaType string, content []byte) *file {
 	sum := sha256.Sum256(content)
 	f := &file{mediaType: mediaType, tag: hex.EncodeToString(sum[:8]), plain: content}
-	if len(content) >= leastGzipped {
+	if len(content) >= leastGzipped && mediaType != mediaTypes[".png"] {
 		f.gzipped = sync.OnceValue(func() []byte { return compressed(content) })
 	}
 	return f
@@ -138,6 +141,7 @@ var mediaTypes = map[string]string{
 	".css":  "text/css; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
 	".mjs":  "text/javascript; charset=utf-8",
+	".png":  "image/png",
 	".svg":  "image/svg+xml",
 	".md":   "text/plain; charset=utf-8",
 	".txt":  "text/plain; charset=utf-8",
@@ -170,17 +174,32 @@ func compressed(content []byte) []byte {
 }
 
 // Has tells whether the console serves the URL path.
-func (c *Console) Has(path string) bool { return c.files[path] != nil || c.reference[path] != nil }
+func (c *Console) Has(path string) bool {
+	f, _ := c.lookup(path)
+	return f != nil
+}
+
+// lookup returns the file at a URL path, or nil, and its Content-Security-Policy.
+func (c *Console) lookup(path string) (f *file, csp string) {
+	if load := c.reference[path]; load != nil {
+		return load(), referencePolicy
+	}
+	if mayBeManual(path) {
+		return c.manual()[path], manualPolicy
+	}
+	return c.files[path], c.policy
+}
 
 // ServeHTTP answers GET and HEAD of a path for which Has is true; anything else
 // is 404, without a body.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f, csp := c.files[r.URL.Path], c.policy
-	if load := c.reference[r.URL.Path]; load != nil {
-		f, csp = load(), referencePolicy
-	}
+	f, csp := c.lookup(r.URL.Path)
 	if f == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.WriteHeader(http.StatusNotFound)
+		return
+	}
+	if f.redirect != "" {
+		http.Redirect(w, r, f.redirect, http.StatusFound)
 		return
 	}
 	h := w.Header()
