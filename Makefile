@@ -32,7 +32,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 .PHONY: bench bench-cluster bench-cloud bench-failover bench-election bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade behavior test-root helm tools release release-check check-clean clean
-.PHONY: version packages image release-image registry-chart lint-workflows
+.PHONY: manual version packages image release-image registry-chart lint-workflows
 .PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk durable-streams
 
 # sources_with returns the packages that have a file named like $(1) with a line that matches $(2).
@@ -286,8 +286,14 @@ clients: build ## test generated Go, Java, Python and TypeScript clients against
 demo: build ## start one node and Jaeger, and write one traced record
 	@./deploy/demo
 
-trace-demo: build jaeger ## write one record to three nodes and print its trace and Jaeger URL
-	@go run ./test/tracedemo -chronik bin/chronik
+trace-demo: ## write one record to three nodes and print its trace and Jaeger URL
+	@echo "Step 1 of 3: building Chronik. The first build downloads its Go modules and takes about 2 minutes on two cores."
+	@deploy/hide-downloads $(MAKE) -s build
+	@deploy/hide-downloads go build -buildvcs=false -o bin/tracedemo ./test/tracedemo
+	@echo "Step 2 of 3: starting Jaeger."
+	@./deploy/jaeger up
+	@echo "Step 3 of 3: starting three nodes and writing a record, which takes a few seconds."
+	@bin/tracedemo -chronik bin/chronik
 
 jaeger: ## start Jaeger in the background: the installed one, the image, or a build with a stand-in UI
 	@./deploy/jaeger up
@@ -344,13 +350,16 @@ CHECKSUMS := cd dist && rm -f SHA256SUMS && sha256sum * >SHA256SUMS && cat SHA25
 version: ## copy the version in server/chronik/version.go to the image, the chart and the clients
 	CHRONIK_UPDATE=1 $(TEST) -count=1 -run '^TestVersionIsCopied$$' ./test/tidy
 
-release: ## build reproducible binaries and archives for Linux and macOS, an SBOM and SHA256SUMS in dist/ (needs Git)
+manual: ## write the manual as a static site to bin/site/manual
+	@rm -rf bin/site && go run ./web/internal/writemanual bin/site
+
+release: manual ## build reproducible binaries and archives for Linux and macOS, an SBOM and SHA256SUMS in dist/ (needs Git)
 	@rm -rf dist && mkdir -p dist && install -m 644 deploy/systemd/* dist/
 	@for platform in $(PLATFORMS); do \
 	name=dist/chronik-$(VERSION)-$${platform/\//-}; echo $$name; \
 	GOOS=$${platform%/*} GOARCH=$${platform#*/} CGO_ENABLED=0 \
 	$(TOOLGC) go build $(BUILDFLAGS) -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik && \
-	deploy/release archive $$name || exit 1; done
+	deploy/release archive $$name bin/site || exit 1; done
 	@go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app -json -noserial -licenses=false \
 	-main server/chronik -output dist/sbom.cdx.json .
 	@sed -i.bak '/^ *"timestamp":/d' dist/sbom.cdx.json && rm dist/*.bak && $(CHECKSUMS)

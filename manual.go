@@ -4,11 +4,10 @@ package chronik
 
 import "embed"
 
-// Manual holds the pages of the manual, their pictures, and the examples and configuration files that they link to.
-// Links to any other file lead to the repository. The set of files is not a stable interface.
+// Manual holds the pages of the manual and their pictures. The set of files is not a stable interface. It has no
+// configuration or source files, because a node serves the manual without authentication, and a user may have edited
+// such a file in the clone that the binary was built from.
 //
-//go:embed README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE api/sdk/*/README.md server/README.md test/README.md
-//go:embed docs/*.md docs/guides docs/operations docs/reference docs/internals
-//go:embed docs/examples/README.md docs/examples/python/*.py docs/examples/typescript/src
-//go:embed deploy/compose.yaml deploy/helm/chronik/values.yaml deploy/prometheus/prometheus.yml deploy/proxy deploy/systemd
+//go:embed README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md api/sdk/*/README.md server/README.md test/README.md
+//go:embed docs/*.md docs/*/*.md docs/*/*.png docs/guides/console/*.png
 var Manual embed.FS

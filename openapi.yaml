@@ -10461,6 +10461,10 @@ components:
             `not_applied` means that the request changed nothing. `unknown` means that it may have been applied or may
             still be, so retry only if the request is idempotent. Once a request has started a write that is not known
             to have been rejected, its outcome is `unknown` regardless of the error code.
+        doc_url:
+          type: string
+          format: uri-reference
+          description: The path at which every node serves the manual's entry for the error code. Releases before 0.6.0 omit it.
         trace_id: {type: string, description: Identifies the request in the node's log and in traces.}
         field: {type: string, description: The invalid field of the request body.}
         line: {type: integer, format: int64, description: 'The invalid line of the request body, starting at 1.'}

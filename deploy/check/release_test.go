@@ -22,7 +22,7 @@ func releaseTree(t *testing.T, changelog string) string {
 	writeFile(t, dir+"/server/chronik/version.go", []byte("package main\n\nconst release = \"1.2.3\"\n"), 0o600)
 	writeFile(t, dir+"/CHANGELOG.md", []byte(changelog), 0o600)
 	for _, name := range []string{
-		"LICENSE", "README.md", "CONTRIBUTING.md", "SECURITY.md", "openapi.yaml", "docs/guides/TUTORIAL.md",
+		"LICENSE", "README.md", "CONTRIBUTING.md", "SECURITY.md", "openapi.yaml", "docs/guides/TUTORIAL.md", "docs/guides/a.png",
 		"deploy/systemd/chronik.service", "deploy/systemd/chronik.yaml",
 	} {
 		writeFile(t, dir+"/"+name, []byte(name), 0o600)
@@ -150,12 +150,15 @@ func TestReleaseArchive(t *testing.T) {
 	commitAll(t, dir)
 	build := func(modified time.Time) []byte {
 		writeFile(t, dir+"/dist/name", []byte("binary"), 0o700)
-		for _, name := range []string{"/dist/name", "/README.md"} {
+		for _, name := range []string{"README.md", "docs/guides/TUTORIAL.md", "manual/index.html"} {
+			writeFile(t, dir+"/bin/site/"+name, []byte("written by make manual"), 0o600)
+		}
+		for _, name := range []string{"/dist/name", "/LICENSE", "/bin/site/README.md"} {
 			if err := os.Chtimes(dir+name, modified, modified); err != nil {
 				t.Fatal(err)
 			}
 		}
-		mustRunIn(t, dir, "deploy/release", "archive", "dist/name")
+		mustRunIn(t, dir, "deploy/release", "archive", "dist/name", "bin/site")
 		return readFile(t, dir+"/dist/name.tar.gz")
 	}
 	archive := build(time.Unix(1e9, 0))
@@ -174,14 +177,17 @@ func TestReleaseArchive(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
+		if _, repeated := modes[header.Name]; repeated {
+			t.Errorf("the archive has %s twice", header.Name)
+		}
 		if header.Typeflag == tar.TypeReg {
 			modes[header.Name] = header.Mode
 		}
 	}
 	want := map[string]int64{
-		"name/chronik": 0o755, "name/LICENSE": 0o644, "name/README.md": 0o644, "name/CHANGELOG.md": 0o644,
-		"name/chronik.service": 0o644, "name/chronik.yaml": 0o644, "name/CONTRIBUTING.md": 0o644,
-		"name/SECURITY.md": 0o644, "name/openapi.yaml": 0o644, "name/docs/guides/TUTORIAL.md": 0o644,
+		"name/chronik": 0o755, "name/LICENSE": 0o644, "name/README.md": 0o644, "name/manual/index.html": 0o644,
+		"name/chronik.service": 0o644, "name/chronik.yaml": 0o644, "name/docs/guides/a.png": 0o644,
+		"name/openapi.yaml": 0o644, "name/docs/guides/TUTORIAL.md": 0o644,
 	}
 	if !maps.Equal(modes, want) {
 		t.Errorf("the archive has %v, want %v", modes, want)

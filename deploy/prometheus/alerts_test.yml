@@ -31,7 +31,7 @@ tests:
             exp_annotations:
               summary: '2 partition(s) are offline: they have no leader, so reads and writes fail.'
               runbook: 'docs/OPERATIONS.md#chronikofflinepartitions'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikofflinepartitions'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikofflinepartitions'
 
   - name: one node without a controller is isolated, all without one have none
     interval: 15s
@@ -47,7 +47,7 @@ tests:
             exp_annotations:
               summary: 'a has no contact with the controller, but other nodes do.'
               runbook: 'docs/OPERATIONS.md#chroniknodeisolated'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodeisolated'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknodeisolated'
       - {alertname: ChronikNoController, eval_time: 5m30s, exp_alerts: []}
       - {alertname: ChronikNodeIsolated, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikNoController
@@ -57,7 +57,7 @@ tests:
             exp_annotations:
               summary: "The cluster has no controller: failover and metadata changes are not possible."
               runbook: 'docs/OPERATIONS.md#chroniknocontroller'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknocontroller'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknocontroller'
 
   - name: the p99 of a slow way to sync is found among fast ones
     interval: 15s
@@ -105,7 +105,7 @@ tests:
             exp_annotations:
               summary: 'The disk of a will be full within a day at the current rate.'
               runbook: 'docs/OPERATIONS.md#chronikdiskfillssoon'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdiskfillssoon'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikdiskfillssoon'
       - alertname: ChronikDiskFull
         eval_time: 8h
         exp_alerts:
@@ -113,7 +113,7 @@ tests:
             exp_annotations:
               summary: 'b rejects writes because its disk is full.'
               runbook: 'docs/OPERATIONS.md#chronikdiskfull'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdiskfull'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikdiskfull'
 
   - name: replicas that fall out of sync count when no node died
     interval: 15s
@@ -161,7 +161,7 @@ tests:
             exp_annotations:
               summary: 'The lag of group late has been growing for 30 minutes, by 2 records per second.'
               runbook: 'docs/OPERATIONS.md#chronikgroupfallsbehind'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupfallsbehind'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikgroupfallsbehind'
 
   - name: transactions that hold readers up, time out, or are lost
     interval: 1m
@@ -180,7 +180,7 @@ tests:
             exp_annotations:
               summary: 'read_committed consumers are blocked by a transaction that has been open for 20m 0s.'
               runbook: 'docs/OPERATIONS.md#chroniktransactionhangs'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktransactionhangs'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktransactionhangs'
       - alertname: ChronikTransactionMarkersLate
         eval_time: 13m
         exp_alerts:
@@ -188,7 +188,7 @@ tests:
             exp_annotations:
               summary: 'A transaction was committed or aborted 3m 0s ago, but a partition still lacks its marker.'
               runbook: 'docs/OPERATIONS.md#chroniktransactionmarkerslate'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktransactionmarkerslate'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktransactionmarkerslate'
       - {alertname: ChronikTransactionMarkersLate, eval_time: 20m, exp_alerts: []}
       - alertname: ChronikTransactionOrphaned
         eval_time: 15m
@@ -197,7 +197,7 @@ tests:
             exp_annotations:
               summary: 'a aborted an orphaned transaction that no coordinator knew.'
               runbook: 'docs/OPERATIONS.md#chroniktransactionorphaned'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktransactionorphaned'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktransactionorphaned'
       - alertname: ChronikTransactionsTimeOut
         eval_time: 25m
         exp_alerts:
@@ -205,7 +205,7 @@ tests:
             exp_annotations:
               summary: '10% of transactions are aborted because they time out.'
               runbook: 'docs/OPERATIONS.md#chroniktransactionstimeout'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktransactionstimeout'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktransactionstimeout'
 
   - name: too few in-sync replicas, added up over the nodes that lead
     interval: 15s
@@ -221,7 +221,7 @@ tests:
             exp_annotations:
               summary: '3 partition(s) have too few in-sync replicas: writes with acks=all are rejected.'
               runbook: 'docs/OPERATIONS.md#chronikunderminisr'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikunderminisr'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikunderminisr'
       - {alertname: ChronikUnderMinISR, eval_time: 6m, exp_alerts: []}
 
   - name: a damaged copy, for an hour after it was found
@@ -238,7 +238,7 @@ tests:
             exp_annotations:
               summary: 'a found a corrupt replica on its disk.'
               runbook: 'docs/OPERATIONS.md#chronikcorruption'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcorruption'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikcorruption'
       - {alertname: ChronikCorruption, eval_time: 90m, exp_alerts: []}
 
   - name: damage that is repaired at once, and damage that stays
@@ -255,7 +255,7 @@ tests:
             exp_annotations:
               summary: 'a cannot read or repair offsets 20 to 39 of orders/3.'
               runbook: 'docs/OPERATIONS.md#chronikdamagedrecords'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdamagedrecords'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikdamagedrecords'
 
   - name: scrubbing that falls behind
     interval: 1m
@@ -271,7 +271,7 @@ tests:
             exp_annotations:
               summary: 'a has not verified all of its data for three days.'
               runbook: 'docs/OPERATIONS.md#chronikscruboverdue'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikscruboverdue'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikscruboverdue'
 
   - name: a node that does not answer, and another job's
     interval: 15s
@@ -288,7 +288,7 @@ tests:
             exp_annotations:
               summary: 'a is down or unreachable.'
               runbook: 'docs/OPERATIONS.md#chroniknodedown'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodedown'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknodedown'
 
   - name: nodes taken for dead, and copies that lack, as the node knows that has heard most
     interval: 15s
@@ -306,7 +306,7 @@ tests:
             exp_annotations:
               summary: '1 node(s) are fenced: the controller considers them dead.'
               runbook: 'docs/OPERATIONS.md#chronikbrokerfenced'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbrokerfenced'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbrokerfenced'
       - {alertname: ChronikUnderReplicated, eval_time: 11m, exp_alerts: []}
       - alertname: ChronikUnderReplicated
         eval_time: 12m
@@ -315,7 +315,7 @@ tests:
             exp_annotations:
               summary: '6 partition(s) are under-replicated.'
               runbook: 'docs/OPERATIONS.md#chronikunderreplicated'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikunderreplicated'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikunderreplicated'
 
   - name: a node that starts and one that does not get ready
     interval: 15s
@@ -331,7 +331,7 @@ tests:
             exp_annotations:
               summary: 'b is running but not ready.'
               runbook: 'docs/OPERATIONS.md#chroniknodenotready'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodenotready'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknodenotready'
 
   - name: a controller that changes often, over all nodes, and one that changed twice
     interval: 1m
@@ -381,7 +381,7 @@ tests:
             exp_annotations:
               summary: 'Node 3 lags behind its leaders by 7s.'
               runbook: 'docs/OPERATIONS.md#chronikreplicationlag'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikreplicationlag'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikreplicationlag'
 
   - name: a node that fails more than one request in a hundred, and one that fails fewer
     interval: 15s
@@ -401,7 +401,7 @@ tests:
             exp_annotations:
               summary: '10% of the HTTP requests to a fail.'
               runbook: 'docs/OPERATIONS.md#chronikservererrors'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikservererrors'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikservererrors'
 
   - name: produce that is slow over Kafka or HTTP counts, reads that wait do not
     interval: 15s
@@ -460,7 +460,7 @@ tests:
             exp_annotations:
               summary: 'a has reached --max-connections, so new connections must wait.'
               runbook: 'docs/OPERATIONS.md#chronikconnectionsexhausted'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikconnectionsexhausted'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikconnectionsexhausted'
       - {alertname: ChronikConnectionsExhausted, eval_time: 10m, exp_alerts: []}
 
   - name: an error line and a panic, not warnings
@@ -592,7 +592,7 @@ tests:
             exp_annotations:
               summary: 'Node 3 is slow or on probation, so other nodes do its work.'
               runbook: 'docs/OPERATIONS.md#chroniknodeunhealthy'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodeunhealthy'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknodeunhealthy'
 
   - name: the edge of ChronikUnderReplicated
     interval: 15s
@@ -657,7 +657,7 @@ tests:
             exp_annotations:
               summary: 'Prometheus has no target in the job chronik, so no other alert can fire.'
               runbook: 'docs/OPERATIONS.md#chroniknotscraped'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknotscraped'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniknotscraped'
 
   - name: the edge of ChronikRestarts
     interval: 1m
@@ -675,12 +675,12 @@ tests:
             exp_annotations:
               summary: 'a restarted 3 times in 30 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikrestarts'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikrestarts'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikrestarts'
           - exp_labels: {severity: warning, job: chronik, instance: c}
             exp_annotations:
               summary: 'c restarted 4 times in 30 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikrestarts'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikrestarts'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikrestarts'
       - {alertname: ChronikRestarts, eval_time: 50m, exp_alerts: []}
 
   - name: the edge of ChronikTooFewVoters
@@ -708,7 +708,7 @@ tests:
             exp_annotations:
               summary: 'The metadata quorum has only 2 voter(s) and cannot tolerate the loss of one.'
               runbook: 'docs/OPERATIONS.md#chroniktoofewvoters'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktoofewvoters'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktoofewvoters'
 
   - name: the edge of ChronikMetadataFailures
     interval: 1m
@@ -724,7 +724,7 @@ tests:
             exp_annotations:
               summary: 'Metadata changes keep failing on a.'
               runbook: 'docs/OPERATIONS.md#chronikmetadatafailures'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmetadatafailures'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmetadatafailures'
 
   - name: the edge of ChronikMemoryHigh
     interval: 1m
@@ -744,7 +744,7 @@ tests:
             exp_annotations:
               summary: 'a uses 91% of its memory limit.'
               runbook: 'docs/OPERATIONS.md#chronikmemoryhigh'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmemoryhigh'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmemoryhigh'
 
   - name: the edge of ChronikControllerFlapping
     interval: 15s
@@ -759,7 +759,7 @@ tests:
             exp_annotations:
               summary: 'The controller changed 4 times in 30 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikcontrollerflapping'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcontrollerflapping'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikcontrollerflapping'
 
   - name: a TLS file that stays rejected, and one that was being written
     interval: 1m
@@ -775,7 +775,7 @@ tests:
             exp_annotations:
               summary: 'a cannot load a changed TLS file, so its certificates and revocations are not in effect.'
               runbook: 'docs/OPERATIONS.md#chroniktlsfilerejected'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktlsfilerejected'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktlsfilerejected'
 
   - name: a certificate that ends within two weeks, on one of two nodes
     interval: 5m
@@ -792,7 +792,7 @@ tests:
             exp_annotations:
               summary: 'A certificate (client) expires in 13d 23h 40m 0s and has not been renewed.'
               runbook: 'docs/OPERATIONS.md#chronikcertificateends'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcertificateends'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikcertificateends'
 
   - name: a partition in too few racks counts in one alert, until it is spread
     interval: 1m
@@ -812,7 +812,7 @@ tests:
             exp_annotations:
               summary: '2 partition(s) have all replicas in one rack, and go offline if it is lost.'
               runbook: 'docs/OPERATIONS.md#chronikonerackpartitions'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikonerackpartitions'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikonerackpartitions'
       - {alertname: ChronikOneRackPartitions, eval_time: 45m, exp_alerts: []}
       - {alertname: ChronikUnderSpreadPartitions, eval_time: 29m, exp_alerts: []}
       - alertname: ChronikUnderSpreadPartitions
@@ -822,7 +822,7 @@ tests:
             exp_annotations:
               summary: '5 partition(s) are in several racks, but fewer than possible: losing a rack may block their writes.'
               runbook: 'docs/OPERATIONS.md#chronikunderspreadpartitions'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikunderspreadpartitions'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikunderspreadpartitions'
       - {alertname: ChronikUnderSpreadPartitions, eval_time: 45m, exp_alerts: []}
 
   - name: a quorum that depends on one rack is reported once for the cluster
@@ -840,7 +840,7 @@ tests:
             exp_annotations:
               summary: 'One rack has half of the metadata voters or more: losing it stops failover.'
               runbook: 'docs/OPERATIONS.md#chronikquorumneedsonerack'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikquorumneedsonerack'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikquorumneedsonerack'
       - {alertname: ChronikQuorumNeedsOneRack, eval_time: 45m, exp_alerts: []}
 
   - name: a queue is reported once for the cluster, and a healthy one not at all
@@ -867,7 +867,7 @@ tests:
             exp_annotations:
               summary: 'The oldest record of queue q has been due for 1h 0m 0s.'
               runbook: 'docs/OPERATIONS.md#chronikqueuefallsbehind'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuefallsbehind'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueuefallsbehind'
       - {alertname: ChronikQueueFallsBehind, eval_time: 25m, exp_alerts: []}
       - {alertname: ChronikQueueDeadLetters, eval_time: 4m, exp_alerts: []}
       - alertname: ChronikQueueDeadLetters
@@ -877,7 +877,7 @@ tests:
             exp_annotations:
               summary: 'Records of queue q have failed permanently in the last 15 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikqueuedeadletters'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuedeadletters'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueuedeadletters'
       - {alertname: ChronikQueueDeadLetters, eval_time: 25m, exp_alerts: []}
       - {alertname: ChronikQueueRecordsExpired, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikQueueRecordsExpired
@@ -887,7 +887,7 @@ tests:
             exp_annotations:
               summary: 'Records of queue q were deleted before they were processed.'
               runbook: 'docs/OPERATIONS.md#chronikqueuerecordsexpired'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuerecordsexpired'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueuerecordsexpired'
       - {alertname: ChronikQueueRecordsExpired, eval_time: 30m, exp_alerts: []}
       - {alertname: ChronikQueueBlocked, eval_time: 14m, exp_alerts: []}
       - alertname: ChronikQueueBlocked
@@ -897,7 +897,7 @@ tests:
             exp_annotations:
               summary: 'Queue q is blocked in 3 partition(s): max_delayed.'
               runbook: 'docs/OPERATIONS.md#chronikqueueblocked'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueblocked'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueueblocked'
       - {alertname: ChronikQueueBlocked, eval_time: 25m, exp_alerts: []}
       - {alertname: ChronikQueueUnavailable, eval_time: 4m, exp_alerts: []}
       - alertname: ChronikQueueUnavailable
@@ -907,7 +907,7 @@ tests:
             exp_annotations:
               summary: 'Queue q cannot load the delivery state of 2 partition(s).'
               runbook: 'docs/OPERATIONS.md#chronikqueueunavailable'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueunavailable'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueueunavailable'
       - {alertname: ChronikQueueUnavailable, eval_time: 25m, exp_alerts: []}
       - {alertname: ChronikQueuePushFailing, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikQueuePushFailing
@@ -917,7 +917,7 @@ tests:
             exp_annotations:
               summary: 'Queue q has not been able to push its records for 10 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikqueuepushfailing'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueuepushfailing'
       - {alertname: ChronikQueuePushFailing, eval_time: 25m, exp_alerts: []}
 
   - name: failing schedules, and a new controller
@@ -934,7 +934,7 @@ tests:
             exp_annotations:
               summary: '2 schedule(s) cannot write their due records.'
               runbook: 'docs/OPERATIONS.md#chronikschedulefailing'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikschedulefailing'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikschedulefailing'
       - {alertname: ChronikScheduleFailing, eval_time: 25m, exp_alerts: []}
 
   - name: a backup that has stopped
@@ -958,7 +958,7 @@ tests:
             exp_annotations:
               summary: 'A restore point has been overdue for an hour, so recent changes are not backed up.'
               runbook: 'docs/OPERATIONS.md#chronikbackupoverdue'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupoverdue'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupoverdue'
       - {alertname: ChronikBackupStalePartitions, eval_time: 29m, exp_alerts: []}
       - alertname: ChronikBackupStalePartitions
         eval_time: 31m
@@ -967,7 +967,7 @@ tests:
             exp_annotations:
               summary: 'Restore points lack the latest records of 2 partition(s).'
               runbook: 'docs/OPERATIONS.md#chronikbackupstalepartitions'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupstalepartitions'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupstalepartitions'
       - {alertname: ChronikBackupUploadLag, eval_time: 40m, exp_alerts: []}
       - alertname: ChronikBackupUploadLag
         eval_time: 42m
@@ -976,7 +976,7 @@ tests:
             exp_annotations:
               summary: 'a is behind with its uploads to the object store.'
               runbook: 'docs/OPERATIONS.md#chronikbackupuploadlag'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupuploadlag'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupuploadlag'
       - {alertname: ChronikBackupCleanupFailed, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikBackupCleanupFailed
         eval_time: 11m
@@ -985,7 +985,7 @@ tests:
             exp_annotations:
               summary: 'Objects of the backup are missing, or expired ones cannot be deleted.'
               runbook: 'docs/OPERATIONS.md#chronikbackupcleanupfailed'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupcleanupfailed'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupcleanupfailed'
       - {alertname: ChronikTopicRestoreStalled, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikTopicRestoreStalled
         eval_time: 11m
@@ -994,7 +994,7 @@ tests:
             exp_annotations:
               summary: '1 topic restore(s) cannot advance.'
               runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktopicrestorestalled'
       - {alertname: ChronikBackupTakenOver, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikBackupTakenOver
         eval_time: 11m
@@ -1003,7 +1003,7 @@ tests:
             exp_annotations:
               summary: 'Another cluster has taken over the backup, so this one uploads nothing.'
               runbook: 'docs/OPERATIONS.md#chronikbackuptakenover'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuptakenover'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackuptakenover'
       - {alertname: ChronikTieredReadsFailing, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikTieredReadsFailing
         eval_time: 12m
@@ -1012,7 +1012,7 @@ tests:
             exp_annotations:
               summary: 'a cannot download records of tiered topics.'
               runbook: 'docs/OPERATIONS.md#chroniktieredreadsfailing'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredreadsfailing'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktieredreadsfailing'
       - {alertname: ChronikTieredObjectDamaged, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikTieredObjectDamaged
         eval_time: 11m
@@ -1021,7 +1021,7 @@ tests:
             exp_annotations:
               summary: 'a has found an object of a tiered topic missing or damaged.'
               runbook: 'docs/OPERATIONS.md#chroniktieredobjectdamaged'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredobjectdamaged'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chroniktieredobjectdamaged'
 
   - name: stopped partitions of a mirror count once while the controller changes
     interval: 1m
@@ -1038,7 +1038,7 @@ tests:
             exp_annotations:
               summary: 'Mirror m has stopped copying 2 partition(s): gap.'
               runbook: 'docs/OPERATIONS.md#chronikmirrorstopped'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorstopped'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmirrorstopped'
       - {alertname: ChronikMirrorStopped, eval_time: 20m, exp_alerts: []}
 
   - name: a mirror that falls behind, by its slowest topic, and whose series then recover or end
@@ -1057,7 +1057,7 @@ tests:
             exp_annotations:
               summary: 'Mirror m is 17m 0s behind its source.'
               runbook: 'docs/OPERATIONS.md#chronikmirrorlag'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorlag'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmirrorlag'
       - {alertname: ChronikMirrorLag, eval_time: 22m, exp_alerts: []}
       - {alertname: ChronikMirrorSyncStale, eval_time: 10m, exp_alerts: []}
       - alertname: ChronikMirrorSyncStale
@@ -1067,7 +1067,7 @@ tests:
             exp_annotations:
               summary: 'Mirror m has not synchronized groups for 12m 0s.'
               runbook: 'docs/OPERATIONS.md#chronikmirrorsyncstale'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsyncstale'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmirrorsyncstale'
       - {alertname: ChronikMirrorSyncStale, eval_time: 22m, exp_alerts: []}
 
   - name: a source that is written after the promotion, until the mirror is deleted
@@ -1083,7 +1083,7 @@ tests:
             exp_annotations:
               summary: 'The source of mirror m has records in 3 promoted topic(s) that were not copied.'
               runbook: 'docs/OPERATIONS.md#chronikmirrorsourcewritten'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsourcewritten'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikmirrorsourcewritten'
       - {alertname: ChronikMirrorSourceWritten, eval_time: 12m, exp_alerts: []}
 
   - name: groups that fill their table, until some are deleted
@@ -1099,7 +1099,7 @@ tests:
             exp_annotations:
               summary: 'The table groups of a is 70% full.'
               runbook: 'docs/OPERATIONS.md#chronikclientstatehigh'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikclientstatehigh'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikclientstatehigh'
       - {alertname: ChronikClientStateHigh, eval_time: 15m, exp_alerts: []}
   - name: the backup is damaged, unverified or misconfigured
     interval: 1m
@@ -1117,7 +1117,7 @@ tests:
             exp_annotations:
               summary: 'Parts of the backup cannot be read, and could not be repaired.'
               runbook: 'docs/OPERATIONS.md#chronikbackupdamaged'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupdamaged'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupdamaged'
       - {alertname: ChronikBackupRepaired, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikBackupRepaired
         eval_time: 11m
@@ -1126,7 +1126,7 @@ tests:
             exp_annotations:
               summary: 'Objects of the backup were damaged, archived or missing, and were uploaded again.'
               runbook: 'docs/OPERATIONS.md#chronikbackuprepaired'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuprepaired'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackuprepaired'
       - {alertname: ChronikBackupUnverified, eval_time: 39m, exp_alerts: []}
       - alertname: ChronikBackupUnverified
         eval_time: 41m
@@ -1135,7 +1135,7 @@ tests:
             exp_annotations:
               summary: 'The backup has not been read back for two verification intervals.'
               runbook: 'docs/OPERATIONS.md#chronikbackupunverified'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupunverified'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupunverified'
       - {alertname: ChronikBackupProblem, eval_time: 39m, exp_alerts: []}
       - alertname: ChronikBackupProblem
         eval_time: 41m
@@ -1144,7 +1144,7 @@ tests:
             exp_annotations:
               summary: 'a has a problem with the backup: store.'
               runbook: 'docs/OPERATIONS.md#chronikbackupproblem'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupproblem'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikbackupproblem'
 
   - name: retention overtakes a group, whose coordinator then moves
     interval: 1m
@@ -1162,7 +1162,7 @@ tests:
             exp_annotations:
               summary: 'Records were deleted before group g had committed them.'
               runbook: 'docs/OPERATIONS.md#chronikgrouprecordsexpired'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgrouprecordsexpired'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikgrouprecordsexpired'
       - alertname: ChronikGroupRecordsExpired
         eval_time: 20m
         exp_alerts:
@@ -1170,7 +1170,7 @@ tests:
             exp_annotations:
               summary: 'Records were deleted before group g had committed them.'
               runbook: 'docs/OPERATIONS.md#chronikgrouprecordsexpired'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgrouprecordsexpired'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikgrouprecordsexpired'
       - {alertname: ChronikGroupRecordsExpired, eval_time: 22m, exp_alerts: []}
 
   - name: offsets expire within a day, through a failover, until a member joins
@@ -1189,7 +1189,7 @@ tests:
             exp_annotations:
               summary: 'Group g has no members, and loses committed offsets in 23h 54m 0s.'
               runbook: 'docs/OPERATIONS.md#chronikgroupoffsetsexpiresoon'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupoffsetsexpiresoon'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikgroupoffsetsexpiresoon'
       - {alertname: ChronikGroupOffsetsExpireSoon, eval_time: 14m, exp_alerts: []}
 
   - name: deduplication windows stay short, except after a burst
@@ -1210,12 +1210,12 @@ tests:
             exp_annotations:
               summary: 'a detects retries for only 1m 40s, so a later one can be stored twice.'
               runbook: 'docs/OPERATIONS.md#chronikdeduplicationwindowshort'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdeduplicationwindowshort'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikdeduplicationwindowshort'
           - exp_labels: {severity: warning, job: chronik, instance: b}
             exp_annotations:
               summary: 'b detects retries for only 30s, so a later one can be stored twice.'
               runbook: 'docs/OPERATIONS.md#chronikdeduplicationwindowshort'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikdeduplicationwindowshort'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikdeduplicationwindowshort'
 
   - name: the series limits omit groups and queues
     interval: 1m
@@ -1233,12 +1233,12 @@ tests:
             exp_annotations:
               summary: 'The metrics omit 3 groups, for which no other alert can fire.'
               runbook: 'docs/OPERATIONS.md#chronikseriesomitted'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikseriesomitted'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikseriesomitted'
           - exp_labels: {severity: warning, job: chronik}
             exp_annotations:
               summary: 'The metrics omit 2 queues, for which no other alert can fire.'
               runbook: 'docs/OPERATIONS.md#chronikseriesomitted'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikseriesomitted'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikseriesomitted'
 
   - name: a running node misses due times, drops audit events and skips jobs
     interval: 1m
@@ -1260,7 +1260,7 @@ tests:
             exp_annotations:
               summary: 'Schedules have missed due times in the last 15 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikschedulemissed'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikschedulemissed'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikschedulemissed'
       - alertname: ChronikAuditEventsDropped
         eval_time: 6m
         exp_alerts:
@@ -1268,7 +1268,7 @@ tests:
             exp_annotations:
               summary: 'a could not write some events to the audit topic.'
               runbook: 'docs/OPERATIONS.md#chronikauditeventsdropped'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikauditeventsdropped'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikauditeventsdropped'
       - alertname: ChronikQueueSkipsJobs
         eval_time: 6m
         exp_alerts:
@@ -1276,7 +1276,7 @@ tests:
             exp_annotations:
               summary: 'Queue q has skipped jobs in the last 15 minutes: too_old.'
               runbook: 'docs/OPERATIONS.md#chronikqueueskipsjobs'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueskipsjobs'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueueskipsjobs'
       - {alertname: ChronikScheduleMissed, eval_time: 21m, exp_alerts: []}
       - {alertname: ChronikAuditEventsDropped, eval_time: 21m, exp_alerts: []}
       - {alertname: ChronikQueueSkipsJobs, eval_time: 21m, exp_alerts: []}
@@ -1300,7 +1300,7 @@ tests:
             exp_annotations:
               summary: 'Schedules have missed due times in the last 15 minutes.'
               runbook: 'docs/OPERATIONS.md#chronikschedulemissed'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikschedulemissed'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikschedulemissed'
       - alertname: ChronikAuditEventsDropped
         eval_time: 21m
         exp_alerts:
@@ -1308,7 +1308,7 @@ tests:
             exp_annotations:
               summary: 'a could not write some events to the audit topic.'
               runbook: 'docs/OPERATIONS.md#chronikauditeventsdropped'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikauditeventsdropped'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikauditeventsdropped'
       - alertname: ChronikQueueSkipsJobs
         eval_time: 21m
         exp_alerts:
@@ -1316,7 +1316,7 @@ tests:
             exp_annotations:
               summary: 'Queue q has skipped jobs in the last 15 minutes: too_old.'
               runbook: 'docs/OPERATIONS.md#chronikqueueskipsjobs'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueskipsjobs'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueueskipsjobs'
       - {alertname: ChronikScheduleMissed, eval_time: 36m, exp_alerts: []}
       - {alertname: ChronikAuditEventsDropped, eval_time: 36m, exp_alerts: []}
       - {alertname: ChronikQueueSkipsJobs, eval_time: 36m, exp_alerts: []}
@@ -1356,5 +1356,5 @@ tests:
             exp_annotations:
               summary: 'Queue new has skipped jobs in the last 15 minutes: filter_failed.'
               runbook: 'docs/OPERATIONS.md#chronikqueueskipsjobs'
-              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueskipsjobs'
+              runbook_url: 'https://chroniklog.github.io/chronik/OPERATIONS.html#chronikqueueskipsjobs'
       - {alertname: ChronikQueueSkipsJobs, eval_time: 36m, exp_alerts: []}

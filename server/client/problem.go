@@ -21,6 +21,8 @@ type Problem struct {
 	Retryable bool   `json:"retryable"` // the same request may succeed later
 	Outcome   string `json:"outcome"`   // "not_applied" or "unknown"
 	TraceID   string `json:"trace_id"`
+	// DocURL is the path at which every node serves the manual's entry for Code. Nodes before 0.6.0 send none.
+	DocURL string `json:"doc_url"`
 	// CurrentOffset is what the request should have said, where an offset was
 	// the matter.
 	CurrentOffset *int64 `json:"current_offset"`

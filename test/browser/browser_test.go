@@ -516,6 +516,8 @@ func (s *site) problems() {
 	s.expect("404")
 	s.show("topics/none")
 	s.awaitText("unknown_topic", "Try again")
+	s.await(`document.querySelector('.notice a[href="/manual/reference/ERRORS.html#unknown_topic"]')`)
+	s.await(`document.querySelector('.top a[href="/manual/guides/TOPICS.html"]')`)
 	s.show("groups/none")
 	s.awaitText("unknown_group")
 	s.show("nowhere")

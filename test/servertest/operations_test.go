@@ -155,7 +155,7 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 		if want := "docs/OPERATIONS.md#" + strings.ToLower(r.Alert); r.Annotations["runbook"] != want {
 			t.Errorf("%s: runbook is %q, want %q", r.Alert, r.Annotations["runbook"], want)
 		}
-		if want := "https://github.com/chroniklog/chronik/blob/main/" + r.Annotations["runbook"]; r.Annotations["runbook_url"] != want {
+		if want := "https://chroniklog.github.io/chronik/OPERATIONS.html#" + strings.ToLower(r.Alert); r.Annotations["runbook_url"] != want {
 			t.Errorf("%s: runbook_url is %q, want %q", r.Alert, r.Annotations["runbook_url"], want)
 		}
 		if r.Annotations["summary"] == "" || r.Labels["severity"] != "critical" && r.Labels["severity"] != "warning" {

@@ -2,6 +2,7 @@ package tidy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -76,7 +77,9 @@ var arrows = []arrow{
 	// Parts of the adapters.
 	{"api/client", nil},
 	{"api/internal/read", []string{"api/internal/budget", "api/internal/cpuload", "server/...", "storage/..."}},
-	{"web", nil},
+	{"web/internal/manual", nil},
+	{"web/...", []string{".", "web/internal/manual"}},
+	{".", nil},
 }
 
 // top are packages that only packages in their list may import, whatever the
@@ -107,6 +110,7 @@ var owned = map[string]string{
 	"go.etcd.io/raft":             "raft test/sim",
 	"github.com/alecthomas/kong":  "server/chronik server/config",
 	"github.com/minio/minio-go":   "server/internal/objects/objstore",
+	"github.com/yuin/goldmark":    "web/internal/manual",
 	"cel.dev/cel-go":              "server/search",
 }
 
@@ -141,7 +145,10 @@ func packages(t *testing.T) []listedPackage {
 
 func ours(path string) bool { return path == module || strings.HasPrefix(path, module+"/") }
 
-func below(path string) string { return strings.TrimPrefix(strings.TrimPrefix(path, module), "/") }
+// below returns the folder of one of our packages, which is "." for the module's root.
+func below(path string) string {
+	return cmp.Or(strings.TrimPrefix(strings.TrimPrefix(path, module), "/"), ".")
+}
 
 func matches(pattern, path string) bool {
 	prefix, wild := strings.CutSuffix(pattern, "/...")

@@ -26,7 +26,7 @@ var areas = []area{
 		"server/chronik",
 		"server/node",
 	}},
-	{"Adapters", "HTTP, the Kafka protocol and the console", []string{
+	{"Adapters", "HTTP, the Kafka protocol, the console and the manual", []string{
 		"api kafka web",
 	}},
 	{"Features", "services on top of the broker, and what they share", []string{
@@ -54,9 +54,9 @@ var areas = []area{
 		"server/internal/election server/internal/spec server/queue/staterecord server/search server/when",
 		"server/auth server/group server/partition server/queue/internal/delivery server/topicconfig server/txn",
 	}},
-	{"Base", "small utilities", []string{
+	{"Base", "small utilities, and the manual's files at the root (.)", []string{
 		"server/internal/base",
-		"server/jsonscan",
+		"server/jsonscan .",
 	}},
 	{"Logs", "replicated metadata, and partition logs on disk", []string{
 		"raft",
@@ -81,6 +81,9 @@ var layerOf = func() map[string]int {
 // folderOf returns the listed folder that a package belongs to, or "". "server" stands only for that
 // package, so that a new folder in it gets no layer by default.
 func folderOf(dir string) string {
+	if dir == "." {
+		return dir
+	}
 	for folder := dir; folder != "."; folder = path.Dir(folder) {
 		if layerOf[folder] > 0 && (folder != "server" || dir == folder) {
 			return folder

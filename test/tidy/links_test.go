@@ -35,6 +35,7 @@ func TestBrokenLinksAreFound(t *testing.T) {
 			"```sh\n# comment\n```\n[up](../README.md)\n")},
 		"docs/README.md": {Data: []byte("[a](A.md)\n")},
 		"docs/B.md":      {Data: []byte("# Not in the index\n")},
+		"docs/C.md":      {Data: []byte("# C\n\nThis page has moved to [A](A.md).\n")},
 		"alerts.yml":     {Data: []byte("runbook: docs/A.md#gone\nsee docs/A.md#old.\n")},
 	}
 	want := []string{
@@ -48,8 +49,8 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	}
 }
 
-// movedPages only link to their new location. Help and error messages of earlier releases name them.
-func movedPages() []string { return []string{"docs/BACKUP.md", "docs/SECURITY.md"} }
+// movedPage matches a page that only links to its new location, because an earlier release prints its path.
+var movedPage = regexp.MustCompile(`^# .*\n\nThis page has moved to `)
 
 // link is a reference to file#anchor; file is relative to the repository's root.
 type link struct{ from, file, anchor string }
@@ -60,13 +61,14 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 	t.Helper()
 	var links []link
 	anchors := map[string][]string{} // by Markdown file
+	moved := map[string]bool{}
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case entry.IsDir() && (name == "dist" || isSkipped(name) && entry.Name() != "testdata"):
 			return fs.SkipDir
-		case !entry.Type().IsRegular() || name == "test/tidy/links_test.go":
+		case !entry.Type().IsRegular() || name == "test/tidy/links_test.go" || name == "web/internal/manual/manual_test.go":
 			return nil
 		case strings.Contains(name, "/testdata/") && path.Ext(name) != ".md": // snapshots of releases
 			return nil
@@ -75,6 +77,7 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 		if path.Ext(name) == ".md" {
 			found, ids := parseMarkdown(name, content)
 			links, anchors[name] = append(links, found...), ids
+			moved[name] = movedPage.Match(content)
 			return err
 		}
 		for line := range bytes.Lines(content) {
@@ -99,12 +102,9 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 		}
 	}
 	for page := range anchors {
-		index := "docs/README.md"
-		if path.Dir(path.Dir(page)) == "docs/examples" {
-			index = "docs/examples/README.md"
-		}
+		const index = "docs/README.md"
 		indexed := slices.ContainsFunc(links, func(l link) bool { return l.from == index && l.file == page })
-		if strings.HasPrefix(page, "docs/") && page != index && !indexed && !slices.Contains(movedPages(), page) {
+		if strings.HasPrefix(page, "docs/") && page != index && !indexed && !moved[page] {
 			problems = append(problems, page+": "+index+" has no link to this page")
 		}
 	}

@@ -32,6 +32,7 @@ import {UnconfirmedBanner, UnreachableBanner, useUnreachableSince, WarningsBanne
 import {Modal, Notice} from './ui/components.js';
 import {html} from './ui/html.js';
 import {useLoad} from './ui/load.js';
+import {ManualLink, pageAbout} from './ui/manual.js';
 import {IdentityContext, isAuthenticated, onCluster, useIdentity, usePermission, userName} from './ui/permissions.js';
 import {href, useRoute} from './ui/route.js';
 import {listenForShortcuts, shortcuts} from './ui/shortcuts.js';
@@ -93,7 +94,7 @@ function Help({close}) {
     <${Modal} title="Keyboard shortcuts" close=${close}>
       <dl class="keys">${shortcuts.map(([key, what]) =>
         html`<div><dt><kbd>${key}</kbd></dt><dd>${what}</dd></div>`)}</dl>
-      <p><a href="/docs">API reference</a></p>
+      <p><${ManualLink} page="">Manual<//> · <a href="/docs">API reference</a></p>
     <//>`;
 }
 
@@ -105,13 +106,14 @@ function NodeLabel({data}) {
 }
 
 // TopBar shows its children between the logo and the theme button. help opens the list of shortcuts.
-function TopBar({children, help}) {
+function TopBar({children, help, section = ''}) {
   const [choice, setChoice] = useState(theme);
   useLayoutEffect(() => applyTheme(choice), [choice]);
   return html`
     <header class="top">
       <a class="brand" href=${href([])}><img src="/assets/icon.svg" alt="" width="24" height="24" />Chronik</a>
       ${children}
+      <${ManualLink} page=${pageAbout(section)}>Manual<//>
       <a class="reference" href="/docs" title="API reference">API</a>
       <button type="button" class="plain" onClick=${() => setChoice(nextTheme)}><span
         class="word">Theme: </span>${choice}</button>
@@ -173,7 +175,7 @@ function Console() {
   return html`
     <${IdentityContext.Provider} value=${who}><${ClusterContext.Provider} value=${cluster.data}>
       <a class="skip" href="#main" onClick=${skipToContent}>Skip to content</a>
-      <${TopBar} help=${() => setHelp(true)}>
+      <${TopBar} section=${section} help=${() => setHelp(true)}>
         <${Sections} section=${section} />
         <${NodeLabel} data=${cluster.data} />
         <${UserMenu} section=${section} />

@@ -2,7 +2,7 @@
 declare namespace API {
   interface Problem {
     status?: number; code?: string; title?: string; detail: string; parameter?: string; retryable?: boolean;
-    outcome?: 'not_applied' | 'unknown'; trace_id?: string;
+    outcome?: 'not_applied' | 'unknown'; doc_url?: string; trace_id?: string;
   }
 
   interface Node { id: number; alive: boolean; http?: string; kafka?: string; rack?: string; down_since?: string }

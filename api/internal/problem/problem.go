@@ -36,6 +36,9 @@ const (
 // document.
 const problemType = "/openapi.json#/components/x-problems/"
 
+// manualPage is the base of each problem's doc_url: the code's row in the manual, which package web serves.
+const manualPage = "/manual/reference/ERRORS.html#"
+
 // Problem is the body of every error response (application/problem+json), of the failed items of a 207 response
 // and of the error events of streams.
 type Problem struct {
@@ -46,6 +49,7 @@ type Problem struct {
 	Code      string  `json:"code"`
 	Retryable bool    `json:"retryable"`
 	Outcome   Outcome `json:"outcome"`
+	DocURL    string  `json:"doc_url,omitempty"`
 	TraceID   string  `json:"trace_id,omitempty"`
 	Members
 }
@@ -95,7 +99,7 @@ func From(err error) (Problem, time.Duration) {
 	}
 	p := Problem{
 		Type: problemType + row.Code, Title: row.Title, Status: row.Status, Detail: e.Detail,
-		Code: row.Code, Retryable: row.Retryable, Outcome: row.Outcome, Members: e.Members,
+		Code: row.Code, Retryable: row.Retryable, Outcome: row.Outcome, DocURL: manualPage + row.Code, Members: e.Members,
 	}
 	if p.Written != nil && *p.Written > 0 {
 		p.Outcome = Unknown // a plain retry would store them again

@@ -1,8 +1,9 @@
 // Package manual turns the repository's Markdown files into a site with navigation and search. It is pure.
 //
-// A file docs/guides/NAME.md becomes guides/NAME.html and guides/NAME.md, and the files outside docs/ are under
+// docs/guides/KEYS.md becomes guides/KEYS.html and guides/KEYS.md, and the files outside docs/ are under
 // project/. All links are relative and all scripts are classic scripts, so the site works under any path prefix and
-// from a directory. docs/README.md is the home page, and its tables are the navigation.
+// from a directory. A link to a file that is not in the manual leads to the repository at the release's tag.
+// docs/README.md is the home page, and its tables are the navigation.
 package manual
 
 import (
@@ -105,7 +106,8 @@ func (m *Manual) Site(o Options) (map[string][]byte, error) {
 // that the archive lacks leads to the site in manual/, or else to the repository.
 func (m *Manual) Archive() map[string][]byte {
 	inArchive := func(name string) bool {
-		return strings.HasPrefix(name, "docs/") || name == "openapi.yaml" || m.files[name] != nil && path.Dir(name) == "."
+		return strings.HasPrefix(name, "docs/") || name == "openapi.yaml" || name == "LICENSE" ||
+			m.files[name] != nil && path.Dir(name) == "."
 	}
 	files := map[string][]byte{}
 	for name, p := range m.pages {
@@ -125,12 +127,8 @@ func (m *Manual) Archive() map[string][]byte {
 // Pages returns the paths in the repository of all pages, sorted.
 func (m *Manual) Pages() []string { return slices.Sorted(maps.Keys(m.pages)) }
 
-// filePath returns the path in the site of a file of the repository. Files that are neither Markdown nor pictures
-// get the extension .txt, so that every web server and browser shows them as text.
+// filePath returns the path in the site of a file of the repository.
 func filePath(name string) string {
-	if ext := path.Ext(name); ext != ".md" && ext != ".png" {
-		name += ".txt"
-	}
 	if rest, ok := strings.CutPrefix(name, "docs/"); ok {
 		return rest
 	}

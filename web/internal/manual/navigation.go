@@ -40,8 +40,9 @@ func navigation(home *page) (sections []section) {
 				row.Items = append(row.Items, item{home.text(child), l})
 			}
 		}
-		last := &sections[len(sections)-1]
-		last.Subjects = append(last.Subjects, row)
+		if last := &sections[len(sections)-1]; len(row.Items) > 0 {
+			last.Subjects = append(last.Subjects, row)
+		}
 	}
 	return slices.DeleteFunc(sections, func(s section) bool { return len(s.Subjects) == 0 })
 }

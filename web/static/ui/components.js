@@ -2,6 +2,7 @@
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {time} from './format.js';
 import {html} from './html.js';
+import {ManualLink} from './manual.js';
 import {rowClicks} from './rowclick.js';
 
 // Notice shows a Problem, whether the request was applied, and whether it can be retried. retry adds a "Try again"
@@ -17,11 +18,17 @@ export function Notice(/** @type {{problem?: UI.Problem, retry?: () => void}} */
       <p>${problem.detail ?? problem.message}</p>
       <p class="muted small">
         ${problem.outcome && outcome} ${problem.retryable && ' You can retry the request.'}
-        ${problem.code && html` <code>${problem.code}</code>`}
+        ${problem.code && html` <${ErrorCode} problem=${problem} />`}
         ${problem.trace_id && html` trace <code>${problem.trace_id}</code>`}
       </p>
       ${retry && html`<button type="button" onClick=${retry}>Try again</button>`}
     </div>`;
+}
+
+// ErrorCode links a code to its entry in the manual. Codes of the console and of the schema registry have no entry.
+function ErrorCode(/** @type {{problem: UI.Problem}} */ {problem}) {
+  const code = html`<code>${problem.code}</code>`;
+  return problem.doc_url ? html`<${ManualLink} page=${`reference/ERRORS.html#${problem.code}`}>${code}<//>` : code;
 }
 
 // PermissionDenied is not styled as an error, because nothing is broken.

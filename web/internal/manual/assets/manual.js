@@ -88,14 +88,21 @@
     text: fold(entry.text),
   });
 
-  // score is 0 for an entry that does not match. An entry with the query as its name outranks any mention.
-  function score(/** @type {Searchable} */ item, /** @type {string[]} */ words) {
-    const query = words.join(' ');
-    const reference = item.entry.url.startsWith('reference/') && item.entry.names ? 10 : 0;
-    if (item.names.includes(query)) return 2000 + reference;
+  // nameScore ranks an entry that defines the query as a name. It is 0 for any other entry.
+  function nameScore(/** @type {Searchable} */ {entry, names, text}, /** @type {string} */ name, /** @type {boolean} */ isFlag) {
+    const definesFlag = entry.names?.[0].startsWith('-');
+    if (isFlag && !definesFlag) return new RegExp(`--${name}(?![a-z-])`).test(text) ? 1000 : 0;
+    if (names.includes(name)) return 3000;
     // A flag is also an environment variable, and a histogram has series with suffixes.
-    const aliases = [query.replace(/^chronik-/, ''), query.replace(/-(bucket|sum|count)$/, '')];
-    if (item.entry.names && aliases.some((alias) => item.names.includes(alias))) return 1000 + reference;
+    const alias = definesFlag ? name.replace(/^chronik-/, '') : name.replace(/-(bucket|sum|count)$/, '');
+    return entry.names && names.includes(alias) ? 2000 : 0;
+  }
+
+  // score is 0 for an entry that does not match. A name outranks any mention, and its row in the reference is first.
+  function score(/** @type {Searchable} */ item, /** @type {string[]} */ words, /** @type {boolean} */ isFlag) {
+    const query = words.join(' ');
+    const named = nameScore(item, query, isFlag);
+    if (named > 0) return named + (item.entry.names && item.entry.url.startsWith('reference/') ? 1 : 0);
     let total = 0;
     for (const word of words) {
       const stem = word.length > 4 ? word.replace(/(ing|ed|es|e|s)$/, '') : word;
@@ -147,8 +154,8 @@
         status.textContent = /** @type {Error} */ (error).message;
         return;
       }
-      const words = wordsOf(input.value);
-      const found = words.length === 0 ? [] : items.map((item) => ({item, points: score(item, words)}))
+      const words = wordsOf(input.value), isFlag = /^\W*--/.test(input.value);
+      const found = words.length === 0 ? [] : items.map((item) => ({item, points: score(item, words, isFlag)}))
         .filter(({points}) => points > 0).sort((a, b) => b.points - a.points);
       list.replaceChildren(...found.slice(0, maxResults).map(({item}) => resultOf(item, words)));
       if (found.length === 0) status.textContent = 'No section contains all of these words.';
