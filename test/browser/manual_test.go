@@ -7,8 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"sync"
 	"testing"
 
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -79,8 +81,25 @@ func (p *tab) searchManual(query string) {
 
 func (p *tab) followFirstResult(url string) {
 	p.t.Helper()
+	ctx, cancel := p.within()
+	defer cancel()
+	loaded := make(chan struct{})
+	done := sync.OnceFunc(func() { close(loaded) })
+	err := chromedp.Listen(ctx, func(event any) {
+		if _, ok := event.(*page.EventLoadEventFired); ok {
+			done()
+		}
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
 	p.do(chromedp.KeyEvent("\r"))
-	p.await(`location.href.endsWith(` + quoted(url) + `) && document.readyState === "complete"`)
+	select {
+	case <-loaded:
+	case <-ctx.Done():
+		p.t.Fatal("Enter opened no page")
+	}
+	p.await(`location.href.endsWith(` + quoted(url) + `)`)
 }
 
 // checkManualPage checks the layout on a phone, and the accessibility in both themes.
@@ -107,14 +126,14 @@ func (p *tab) checkManualPage(name string) {
 func (p *tab) checkNamesAreFound() {
 	p.t.Helper()
 	want := map[string]string{ // the first result, as a pattern, by query
-		`"code":"unknown_topic",`:                      "ERRORS.html#unknown_topic",
-		" Unknown_Topic ":                              "ERRORS.html#unknown_topic",
-		"CHRONIK_DATA_DIR":                             "SETTINGS.html#--data-dir",
-		"--data-dir=/var/lib/chronik":                  "SETTINGS.html#--data-dir",
-		"--max-deliveries":                             "CLI.html#chronik-queue-create",
-		`chronik_append_bytes_total{kind="a"}`:         "METRICS.html#chronik_append_bytes_total",
-		"chronik_http_request_duration_seconds_bucket": "METRICS.html#chronik_http_request_duration_seconds",
-		"erasing a customer":                           "ERASURE.html#erase-a-customer",
+		`"code":"unknown_topic",`:              "ERRORS.html#unknown_topic",
+		" Unknown_Topic ":                      "ERRORS.html#unknown_topic",
+		"CHRONIK_DATA_DIR":                     "SETTINGS.html#--data-dir",
+		"--data-dir=/var/lib/chronik":          "SETTINGS.html#--data-dir",
+		"--max-deliveries":                     "CLI.html#chronik-queue-create",
+		`chronik_append_bytes_total{kind="a"}`: "METRICS.html#chronik_append_bytes_total",
+		"chronik_http_request_seconds_bucket":  "METRICS.html#chronik_http_request_seconds",
+		"erasing a customer":                   "ERASURE.html#erase-a-customer",
 	}
 	for _, source := range []struct{ file, pattern, result string }{
 		{"reference/ERRORS", "(?m)^\\| `(\\w+)` \\| \\d{3} \\|", "ERRORS.html#%s"},

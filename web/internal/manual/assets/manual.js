@@ -76,7 +76,7 @@
   const fold = (/** @type {string} */ text) => text.toLowerCase().replace(/[_.\u2010-\u2015]/g, '-');
 
   // wordsOf splits a query. It drops the quotes, values and labels around a name that was pasted from elsewhere.
-  const wordsOf = (/** @type {string} */ query) => fold(query.slice(0, 200).replace(/\{[^}]*=.*|=\S*/g, ' '))
+  const wordsOf = (/** @type {string} */ query) => fold(query.slice(0, 200).replace(/"code":|\{[^}]*=.*|=\S*/g, ' '))
     .split(/[^\p{L}\p{N}/-]+/u).map((word) => word.replace(/^-+|-+$/g, '')).filter(Boolean);
 
   /** @returns {Searchable} */
@@ -92,7 +92,7 @@
   function nameScore(/** @type {Searchable} */ {entry, names, text}, /** @type {string} */ name, /** @type {boolean} */ isFlag) {
     const definesFlag = entry.names?.[0].startsWith('-');
     if (isFlag && !definesFlag) return new RegExp(`--${name}(?![a-z-])`).test(text) ? 1000 : 0;
-    if (names.includes(name)) return 3000;
+    if (names.includes(name)) return definesFlag && !isFlag ? 2500 : 3000; // A topic config can have a flag's name.
     // A flag is also an environment variable, and a histogram has series with suffixes.
     const alias = definesFlag ? name.replace(/^chronik-/, '') : name.replace(/-(bucket|sum|count)$/, '');
     return entry.names && names.includes(alias) ? 2000 : 0;
