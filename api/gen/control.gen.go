@@ -1324,6 +1324,9 @@ type Problem struct {
 	// Detail What is wrong with this request and how to fix it.
 	Detail string `json:"detail"`
 
+	// DocUrl The path at which every node serves the manual's entry for the error code. Releases before 0.6.0 omit it.
+	DocUrl *string `json:"doc_url,omitempty"`
+
 	// ExpectedSeq The sequence number that the partition expects next.
 	ExpectedSeq *int64 `json:"expected_seq,omitempty"`
 

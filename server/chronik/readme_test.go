@@ -71,7 +71,7 @@ func oneNodePages() map[string]int {
 		"docs/guides/WRITING.md": 22, "docs/guides/READING.md": 21, "docs/guides/GROUPS.md": 16, "docs/guides/TOPICS.md": 18,
 		"docs/guides/TRANSACTIONS.md": 6, "docs/guides/QUEUES.md": 53, "docs/guides/SCHEMAS.md": 13, "docs/guides/JOBS.md": 26,
 		"docs/guides/SIGNED-URLS.md": 6, "docs/guides/SCHEDULES.md": 8, "docs/guides/DURABLE-STREAMS.md": 4,
-		"docs/guides/KEYS.md": 18, "docs/guides/APPLY.md": 8,
+		"docs/guides/KEYS.md": 30, "docs/guides/ERASURE.md": 16, "docs/guides/CHANGES.md": 9, "docs/guides/APPLY.md": 8,
 	}
 }
 

@@ -125,7 +125,7 @@ type StorageBackupCmd struct {
 func (StorageBackupCmd) Help() string {
 	return `Waits until everything that was acknowledged before the command is in the object store.
 Exits with 1 if that fails, a partition is unavailable, or the point has known damage.
-See docs/operations/CONTINUOUS-BACKUP.md.
+See docs/operations/BACKUP.md#turn-on-a-continuous-backup.
 
 Examples:
 

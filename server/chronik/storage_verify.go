@@ -24,7 +24,7 @@ type StorageVerifyCmd struct {
 func (StorageVerifyCmd) Help() string {
 	return `The controller downloads all retained restore points and tiered records, at no more than its
 --restore-point-verify-bandwidth. The command waits for that, and then shows the status. Exits with 1
-if the backup has a problem. See docs/operations/BACKUP-VERIFICATION.md.
+if the backup has a problem. See docs/operations/BACKUP.md#verify-a-backup.
 
 Examples:
 
@@ -92,7 +92,7 @@ func (StorageConfirmCmd) Help() string {
 "settings" adopts the flags of the live nodes, which can shorten the retention or end the backup.
 "loss" stops reporting the restore points that are known to be damaged or missing; see chronik storage points.
 "owner" takes the backup over from another copy of this cluster, such as after restoring disk snapshots.
-See docs/operations/BACKUP-CHANGES.md.
+See docs/operations/BACKUP.md#change-a-continuous-backup.
 
 Examples:
 

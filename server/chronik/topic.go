@@ -300,7 +300,7 @@ type TopicDeleteCmd struct {
 // Help shows examples.
 func (TopicDeleteCmd) Help() string {
 	return `The records are deleted immediately. Only a backup can bring them back: see
-docs/operations/TOPIC-RESTORE.md.
+docs/operations/RESTORE.md#restore-a-topic.
 
 Examples:
 

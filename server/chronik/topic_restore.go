@@ -44,7 +44,7 @@ func (TopicRestoreCmd) Help() string {
 	return `Creates a topic with the records, offsets and configs that it had in a backup, and waits until
 clients can use it. A deleted topic returns as it was at its deletion. The cluster continues if
 you interrupt the command, except with --from, where running it again resumes. To cancel, delete
-the new topic. See docs/operations/TOPIC-RESTORE.md.
+the new topic. See docs/operations/RESTORE.md#restore-a-topic.
 
 Examples:
 

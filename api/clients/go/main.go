@@ -1,4 +1,4 @@
-// Command example uses the client that openapi-generator writes to ./client. See docs/guides/OPENAPI.md.
+// Command example uses the client that openapi-generator writes to ./client. See docs/guides/CLIENTS.md#generate-a-client.
 package main
 
 import (

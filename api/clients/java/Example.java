@@ -6,7 +6,7 @@ import java.io.File;
 import java.io.FileInputStream;
 import java.util.Map;
 
-/** Uses the client that openapi-generator writes to ./client. See docs/guides/OPENAPI.md. */
+/** Uses the client that openapi-generator writes to ./client. See docs/guides/CLIENTS.md#generate-a-client. */
 public class Example {
     static final String TOPIC = "orders-java", GROUP = "billing-java";
 

@@ -1,4 +1,4 @@
-// Uses the client that openapi-generator writes to ./client. See docs/guides/OPENAPI.md.
+// Uses the client that openapi-generator writes to ./client. See docs/guides/CLIENTS.md#generate-a-client.
 import { openAsBlob } from "node:fs";
 import * as chronik from "./client/index.js";
 

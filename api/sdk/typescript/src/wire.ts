@@ -495,6 +495,11 @@ export interface components {
              * @enum {string}
              */
             outcome: "not_applied" | "unknown";
+            /**
+             * Format: uri-reference
+             * @description The path at which every node serves the manual's entry for the error code. Releases before 0.6.0 omit it.
+             */
+            doc_url?: string;
             /** @description Identifies the request in the node's log and in traces. */
             trace_id: string;
             /** @description The invalid field of the request body. */
