@@ -59,7 +59,7 @@ func shownValues(d *definition) string {
 	case KindPlaces:
 		return "`*`, or `partition:node` pairs"
 	case KindSubject:
-		return "a subject, or empty"
+		return "a name, or empty"
 	case KindList:
 		return "one or more of `" + strings.Join(d.words, "`, `") + "`"
 	}

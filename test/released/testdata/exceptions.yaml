@@ -510,3 +510,11 @@
     - "server/queue: Settings.ResultTTL: new exported name"
     - "server/queue: Settings.TopicOrder: new exported name"
     - "server/topicconfig: Results: new exported name"
+
+- reason: A package can embed only files below its folder, and the manual includes the README and the changelog at the root.
+  changes:
+    - "github.com/chroniklog/chronik: Manual: new exported name"
+
+- reason: An error response links to the manual, and package api has a released alias of its type.
+  changes:
+    - "api/internal/problem: Problem.DocURL: new exported name"
