@@ -1,4 +1,4 @@
-// Package queue implements work queues: views of topics with a delivery state for each
+// Package queue implements work queues, which deliver the records of topics as jobs and keep a delivery state for each
 // record. HTTP workers, Kafka share consumers (KIP-932) and push delivery share that state.
 //
 //	Service   accepts requests on any node, and sends them to the leaders of the partitions

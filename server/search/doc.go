@@ -1,5 +1,5 @@
-// Package search evaluates the key= and where= filters of a read. It is pure: no
-// I/O, clock, goroutine or randomness.
+// Package search evaluates the query parameters key and where, which filter the records of a read. It is pure: no I/O,
+// clock, goroutine or randomness.
 //
 // # Variables
 //

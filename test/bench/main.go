@@ -1,5 +1,5 @@
-// Command bench measures a node against what the machine could do at best and
-// against NATS JetStream, and prints one Markdown table of ratios.
+// Command bench compares a node's speed with NATS JetStream and with two limits of the machine (an HTTP handler that
+// does nothing, and plain appends and syncs to the disk), and prints one Markdown table of ratios.
 //
 //	make bench                         one node; BENCH_SHORT=1 shortens this and most other targets
 //	go run . -cloud -only latency      one row of "make bench-cloud"; an unknown name lists the rows

@@ -1,6 +1,6 @@
-// Package chaos tests real processes of the real binary from the outside, while
-// nemeses kill, pause, isolate and damage them. A checker then compares the responses
-// that clients received with the final logs:
+// Package chaos tests real processes of the real binary from the outside, while fault injectors (nemeses) kill and
+// pause the processes, cut them off from the network and damage their files. A checker then compares the responses that
+// clients received with the final logs:
 //
 //   - every acknowledged record is present exactly once, at its offset, unchanged;
 //   - offsets are dense, and the replicas' logs are identical byte for byte;

@@ -1,4 +1,4 @@
-// Package coordinator_test tests the group coordinator in whole nodes.
+// Package coordinator_test tests the coordinator of consumer groups as part of complete, running nodes.
 package coordinator_test
 
 import (

@@ -1,5 +1,6 @@
-// Command failover is the Go application of "make bench-failover". The other files of this directory are the same for
-// the other clients, and the script "build" prepares them all. test/bench/failover.go runs them.
+// Command failover is the application with which "make bench-failover" measures what the Go client sees when a node
+// fails. The other files of this directory are the same for the other clients, and the script "build" prepares them
+// all. test/bench/failover.go runs them.
 //
 // # Protocol
 //

@@ -1,6 +1,6 @@
-// Package jsontest varies JSON for tests, so that no reader depends on how one encoder
-// happens to write it. Reencoder changes the whitespace, field order and escapes of
-// request bodies. Fuzz gives a differential test reformatted and damaged documents.
+// Package jsontest varies the formatting of JSON in tests, so that no code that parses JSON depends on how one encoder
+// happens to write it. Reencoder changes the whitespace, field order and escapes of request bodies. Fuzz gives a
+// differential test reformatted and damaged documents.
 //
 // The choices depend only on the test's name and on CHRONIK_JSON_SEED, which may be any
 // text: a failure repeats, and another seed tries other encodings.

@@ -21,10 +21,10 @@ var forUsers = []string{"server/chronik", "server/client", "test/servertest"}
 var groupJobs = map[string]string{
 	"server/internal/backup":   "The continuous backup and tiered storage, as a node runs them.",
 	"server/internal/base":     "Retries, wakeups, errors between nodes, sorted key files, and parsers of user input.",
-	"server/internal/broker":   "The parts that `server.New` assembles.",
+	"server/internal/broker":   "The parts from which `server.New` assembles the broker.",
 	"server/internal/metadata": "Access to the metadata log, and the entries that features keep in it.",
-	"server/internal/objects":  "The object store and the formats in it.",
-	"server/internal/spec":     "The types and rules of features that lower layers need too.",
+	"server/internal/objects":  "Access to the object store, and the formats of the objects in it.",
+	"server/internal/spec":     "The types and rules that belong to a feature, such as mirrors, but that packages in lower layers also need.",
 }
 
 // runBy names the make targets that run each suite and program in test/. The other packages there are kits.

@@ -1,4 +1,4 @@
-// Package transactions_test tests the transaction coordinator in whole nodes.
+// Package transactions_test tests the transaction coordinator as part of complete, running nodes.
 package transactions_test
 
 import (

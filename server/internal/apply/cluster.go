@@ -1,4 +1,5 @@
-// Package apply makes a cluster match a manifest, and exports a cluster as one.
+// Package apply makes a cluster match a manifest (files that declare topics, queues, users and other resources), and
+// exports a cluster's resources as a manifest.
 //
 // Cluster.Read takes a snapshot, NewPlan compares it with the manifest without any I/O, Cluster.Check asks
 // a node about each step, and Cluster.Execute runs them in order. Nothing is stored between runs: each step can be

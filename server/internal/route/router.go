@@ -1,6 +1,7 @@
-// Package route makes the calls between the services of two nodes. Send and Serve are one call. A Router
-// sends a request to the coordinator of its key, on this node or another, and retries it during a failover.
-// The coordinator of a key is the leader of the partition of an internal topic that the key hashes to.
+// Package route carries calls from a service on one node, such as a coordinator, to the same service on another node.
+// Send and Serve are one call. A Router sends a request to the coordinator of its key, on this node or another, and
+// retries it during a failover. The coordinator of a key is the leader of the partition of an internal topic that the
+// key hashes to.
 //
 // A kind of coordinator (groups, transactions) defines a request type, a response type
 // and an error table, and fills in a Router. Messages are JSON, so a release ignores

@@ -1,4 +1,4 @@
-// Command skipcheck fails if CI never ran a test.
+// Command skipcheck fails if a test was skipped in every step of CI, unless a list of exceptions names the test.
 //
 //	skipcheck ALLOWED < events
 //

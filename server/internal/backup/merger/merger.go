@@ -1,4 +1,5 @@
-// Package merger replaces many small objects of a backup with few large ones, and removes deleted records from both kinds.
+// Package merger replaces many small objects of a backup with few large objects, and removes deleted records from both
+// small and large objects.
 //
 // It writes each replacement and reads it back whole. The caller then deletes what was replaced. If it is interrupted,
 // the store has some records twice, until the next merge.

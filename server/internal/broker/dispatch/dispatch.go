@@ -1,4 +1,5 @@
-// Package dispatch wakes the filtered readers of a partition only for records that they may want.
+// Package dispatch wakes a waiting reader that has a filter only when its partition gets records that may match the
+// filter.
 //
 // One dispatcher reads each new batch, and looks its subscribers up by the key, header or field
 // value that they require. It delivers nothing: a subscriber still reads and filters its own records.

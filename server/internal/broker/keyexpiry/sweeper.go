@@ -1,4 +1,5 @@
-// Package keyexpiry writes the tombstones of expired values, and the erasure markers of expired streams.
+// Package keyexpiry writes a tombstone when a key's value expires, and an erasure marker when a key's stream (all
+// records of the key) expires.
 //
 // An expiry time is a header of its record, so the log is the only stored state. A leader reads the log once, and
 // remembers only the earliest pending time of each block of records. It reads a block again when that time has come.

@@ -1,5 +1,5 @@
-// Package spread plans the reassignments of "chronik cluster spread". It is pure, so equal
-// clusters give equal plans.
+// Package spread plans the reassignments with which "chronik cluster spread" evens out replicas and leaders across
+// racks and nodes. It is pure, so equal clusters give equal plans.
 //
 // A plan has three phases, and none undoes an earlier one:
 //

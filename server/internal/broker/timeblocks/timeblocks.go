@@ -1,5 +1,5 @@
-// Package timeblocks caches the highest data timestamp of the offset ranges that
-// lookups by time have read.
+// Package timeblocks caches the highest timestamp of the data records (not the transaction markers) in each offset
+// range that a lookup by time has read.
 //
 // The stored time index counts control records. When old events are loaded in
 // transactions, every marker is newer than all the data, so the index points at the

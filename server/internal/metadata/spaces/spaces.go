@@ -1,6 +1,6 @@
-// Package spaces declares every space of metadata entries (meta.Entry): the format that it needs, whether backups
-// include it, its secrets, and how it is restored. Every release replicates, backs up and restores the entries of a
-// space that it does not know, and otherwise ignores them.
+// Package spaces declares every space, which is one kind of metadata entry (meta.Entry): the data format version that
+// the space needs, whether backups include it, which secrets it holds, and how it is restored. Every release
+// replicates, backs up and restores the entries of a space that it does not know, and otherwise ignores them.
 package spaces
 
 import (

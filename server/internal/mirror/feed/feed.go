@@ -1,6 +1,6 @@
-// Package feed gives a standby what the Kafka protocol does not carry: its source's metadata, the changes of
-// internal logs, and the fence of a planned promotion. Messages are JSON in a tagged field of DescribeCluster, so
-// they need no other port or login, and other brokers ignore them.
+// Package feed gives a standby what the Kafka protocol does not carry: its source's metadata, the changes of internal
+// logs, and a way to make the source read-only (to fence it) for a planned promotion. Messages are JSON in a tagged
+// field of DescribeCluster, so they need no other port or login, and other brokers ignore them.
 package feed
 
 import (

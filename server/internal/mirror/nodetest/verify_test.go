@@ -1,4 +1,4 @@
-// Package nodetest tests the parts of a mirror against whole nodes.
+// Package nodetest tests the parts of a mirror against complete, running nodes.
 package nodetest
 
 import (

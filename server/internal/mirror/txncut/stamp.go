@@ -1,5 +1,5 @@
-// Package txncut finds the records that a forced promotion must set aside, so that a standby has only whole transactions.
-// The package is pure.
+// Package txncut finds the records of possibly incomplete transactions, which a forced promotion must move to separate
+// topics so that a standby has only whole transactions. The package is pure.
 //
 // As in a backup, a transaction is included if its decision is below the cut in the transaction log. A standby stores
 // that cut as a Decision for each producer, once it has all records of the included transactions. Its logs have no open

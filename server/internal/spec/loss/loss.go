@@ -1,4 +1,4 @@
-// Package loss has the ranges of damaged records that an operator has given up.
+// Package loss has the offset ranges of damaged records that an operator has chosen to discard.
 package loss
 
 import (

@@ -1,5 +1,5 @@
-// Package timetable has the rules of schedules: when they are due, which missed times are written, and
-// the state of their runs. It is pure; package schedule runs it. All times are Unix milliseconds.
+// Package timetable has the rules of schedules: when they are due, for which missed due times they still write a
+// record, and the state of their runs. It is pure; package schedule runs it. All times are Unix milliseconds.
 // server/internal/schedule/FORMAT.md describes how definitions and state are stored.
 package timetable
 

@@ -1,4 +1,4 @@
-// Package delivery is the pure state machine of one queue in one partition.
+// Package delivery is the state machine of one queue in one partition, and is pure (it does no I/O).
 //
 // The state is sparse. Every record from State.Next on is unexamined. Below that offset, the state
 // lists only the unfinished and the dead records, and all others are finished. Bounded notes

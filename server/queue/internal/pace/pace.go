@@ -1,5 +1,5 @@
-// Package pace spaces the deliveries of one queue evenly, and shares them among the nodes that
-// ask. It is pure: no I/O, clock, goroutine or randomness.
+// Package pace enforces a queue's rate limit by spacing its deliveries evenly in time, and divides the deliveries among
+// the nodes that request them. It is pure: no I/O, clock, goroutine or randomness.
 //
 // A Limiter is a generic cell rate algorithm (GCRA) with a waiting line. A permit is for immediate
 // use, so none is lost to a worker that has stopped. A node that gets fewer than it wants joins the

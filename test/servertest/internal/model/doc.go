@@ -1,5 +1,6 @@
-// Package model tests all features together, under faults, against a model of what
-// clients were told. It consists of tests only; docs/internals/TESTING.md shows how to run them.
+// Package model tests all features together while it injects faults, and checks the cluster against a model that is
+// built from the responses that clients got. It consists of tests only; docs/internals/TESTING.md shows how to run
+// them.
 //
 // A seed selects a plan: some operations, a sequence of faults, and limits. A run starts
 // three nodes, repeats the operations concurrently while it injects the faults, waits for

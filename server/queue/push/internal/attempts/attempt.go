@@ -1,5 +1,6 @@
-// Package attempts has the rules of webhook history: what is kept of a request, how it is encoded, and which
-// attempts a Table forgets at its limits. It is pure. Package history stores the tables.
+// Package attempts has the rules of webhook history: which parts of a webhook request are stored, how they are encoded,
+// and which attempts are dropped when the history (a Table) reaches its limits. It is pure. Package history stores the
+// tables.
 package attempts
 
 import (

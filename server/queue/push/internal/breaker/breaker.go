@@ -1,5 +1,5 @@
-// Package breaker decides whether a failed request is the fault of its record or of the endpoint.
-// Only the former counts as a delivery, so an outage moves no record toward the dead letters.
+// Package breaker decides whether a webhook request failed because of the record that it carried or because of the
+// endpoint. Only the former counts as a delivery, so an outage moves no record toward the dead letters.
 //
 // A single failure does not show which it is. A failure counts if the record has failed before, and the
 // endpoint has accepted another record in between. Within one outage, that cannot happen. If nothing
