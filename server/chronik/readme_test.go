@@ -186,5 +186,12 @@ func runChronik(t *testing.T, address, in string, args []string) string {
 		}
 		return got.out
 	}
+	if slices.Contains(args, "--dry-run") { // A page shows the warnings, which are on standard error.
+		got := chronik(t, in, args...)
+		if got.code != 0 {
+			t.Fatalf("chronik %s: exit code %d: %s", strings.Join(args, " "), got.code, got.err)
+		}
+		return got.err + got.out
+	}
 	return must(t, in, args...)
 }

@@ -41,7 +41,8 @@ func TestTestingGuideQuotesTheExamples(t *testing.T) {
 	}
 }
 
-// TestTestingGuideScript runs the guide's script with tests that pass, tests that fail, and a node that cannot start.
+// TestTestingGuideScript runs the guide's script with tests that pass, tests that fail, a node that cannot start, and
+// variables that are meant for another node.
 func TestTestingGuideScript(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"bash", "jq"} {
@@ -56,9 +57,10 @@ func TestTestingGuideScript(t *testing.T) {
 		variable, tests, output string
 		status                  int
 	}{
-		"pass":    {"", `echo hi | chronik produce t && echo "$(chronik consume t) $KAFKA_BROKERS"`, "hi 127.0.0.1:", 0},
-		"fail":    {"", "exit 7", "", 7},
-		"no node": {"CHRONIK_NODE_ID=0", "exit 0", "node-id", 1},
+		"pass":                 {"", `echo hi | chronik produce t && echo "$(chronik consume t) $KAFKA_BROKERS"`, "hi 127.0.0.1:", 0},
+		"fail":                 {"", "exit 7", "", 7},
+		"no node":              {"CHRONIK_BINARY=cat", "exit 0", "--data-dir", 1},
+		"settings of the user": {"CHRONIK_NODE_ID=0 CHRONIK_LOG_LEVEL=warn", "exit 0", "", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -109,6 +109,9 @@ func (p *tab) checkManualPage(name string) {
 	if width := value[int](p, `document.documentElement.scrollWidth`); width > 375 {
 		p.t.Errorf("%s is %d wide on a phone", name, width)
 	}
+	if value[bool](p, `[...document.querySelectorAll("tr:target td")].some((cell) => cell.getBoundingClientRect().right > innerWidth)`) {
+		p.t.Errorf("%s: a part of the linked row is outside of a phone's screen", name)
+	}
 	p.shot("phone " + name)
 	p.resize(1280)
 	p.clickOn(".theme")
@@ -133,7 +136,23 @@ func (p *tab) checkNamesAreFound() {
 		"--max-deliveries":                     "CLI.html#chronik-queue-create",
 		`chronik_append_bytes_total{kind="a"}`: "METRICS.html#chronik_append_bytes_total",
 		"chronik_http_request_seconds_bucket":  "METRICS.html#chronik_http_request_seconds",
-		"erasing a customer":                   "ERASURE.html#erase-a-customer",
+		"CHRONIK_AUTO_CREATE_TOPICS":           "SETTINGS.html#--auto-create-topics",
+		"--no-auto-create-topics":              "SETTINGS.html#--auto-create-topics",
+		"data-dir":                             "SETTINGS.html#--data-dir",
+		`chronik: unknown topic: "nope" (unknown_topic; trace 2631)`:                         "ERRORS.html#unknown_topic",
+		`{"type":"/openapi.json#/components/x-problems/offset_conflict","current_offset":1}`: "ERRORS.html#offset_conflict",
+		`alertname="ChronikDiskFull"`:                                                        "OPERATIONS.html#chronikdiskfull",
+		"rate(chronik_append_bytes_total[5m])":                                               "METRICS.html#chronik_append_bytes_total",
+		"docs/operations/PROXIES.md":                                                         "PROXIES.html#.*",
+		"backup":                                                                             "operations/BACKUP.html#.*",
+		"queue":                                                                              "guides/QUEUES.html#.*",
+		"topic":                                                                              "guides/TOPICS.html#.*",
+		"standby":                                                                            "operations/STANDBY.html#.*",
+		"acl":                                                                                "ACCESS-CONTROL.html#.*",
+		"gdpr":                                                                               "ERASURE.html#.*",
+		"integration test":                                                                   "TESTING-APPLICATIONS.html#.*",
+		"group.protocol=classic":                                                             "KAFKA.html#kafka-streams",
+		"erasing a customer":                                                                 "ERASURE.html#erase-a-customer",
 	}
 	for _, source := range []struct{ file, pattern, result string }{
 		{"reference/ERRORS", "(?m)^\\| `(\\w+)` \\| \\d{3} \\|", "ERRORS.html#%s"},

@@ -3,6 +3,7 @@ package manual
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/yuin/goldmark/ast"
@@ -47,17 +48,18 @@ func navigation(home *page) (sections []section) {
 	return slices.DeleteFunc(sections, func(s section) bool { return len(s.Subjects) == 0 })
 }
 
-// pagesOf returns the pages of a section. A page that is in no section, such as the pointer at the old path of
+// pagesOf yields the pages of a section with their items. A page that is in no section, such as the pointer at the old path of
 // a page, is published but cannot be found by navigation or search.
-func (m *Manual) pagesOf(s section) (pages []*page) {
-	for _, row := range s.Subjects {
-		for _, i := range row.Items {
-			if p := m.pages[i.Link.file]; p != nil && !slices.Contains(pages, p) {
-				pages = append(pages, p)
+func (m *Manual) pagesOf(s section) iter.Seq2[item, *page] {
+	return func(yield func(item, *page) bool) {
+		for _, row := range s.Subjects {
+			for _, i := range row.Items {
+				if p := m.pages[i.Link.file]; p != nil && !yield(i, p) {
+					return
+				}
 			}
 		}
 	}
-	return pages
 }
 
 // LLMs returns the index of the Markdown pages in the format of llms.txt. Each link starts with prefix.

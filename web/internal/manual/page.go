@@ -6,6 +6,7 @@ import (
 	"iter"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/yuin/goldmark"
@@ -48,6 +49,7 @@ func parsePage(name string, source []byte) *page {
 		}
 	}
 	p.assignIDs()
+	p.labelCells()
 	return p
 }
 
@@ -115,6 +117,21 @@ func (p *page) assignIDs() {
 	}
 }
 
+// labelCells gives each cell of a wide table its column's header, because a narrow screen shows such cells below each other.
+func (p *page) labelCells() {
+	for row := range descendants(p.root) {
+		if row.Kind() != east.KindTableRow || row.ChildCount() < wideTableColumns {
+			continue
+		}
+		header := row.Parent().FirstChild().FirstChild()
+		for cell := row.FirstChild(); cell != nil; cell, header = cell.NextSibling(), header.NextSibling() {
+			cell.SetAttributeString("data-label", []byte(p.text(header)))
+		}
+	}
+}
+
+const wideTableColumns = 4
+
 // identifier matches the name at the start of a code span, without the value in `--flag=VALUE`.
 var identifier = regexp.MustCompile(`^-*[A-Za-z_][\w. -]*`)
 
@@ -131,8 +148,13 @@ func (p *page) definedNames(node ast.Node) (names []string) {
 		if code.Kind() != ast.KindCodeSpan {
 			continue
 		}
-		if name := strings.TrimSpace(identifier.FindString(p.text(code))); name != "" {
-			names = append(names, name)
+		// `--[no-]flag` defines two flags.
+		text := p.text(code)
+		for _, prefix := range []string{"", "no-"} {
+			name := strings.TrimSpace(identifier.FindString(strings.Replace(text, "[no-]", prefix, 1)))
+			if name != "" && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
 		}
 	}
 	return names

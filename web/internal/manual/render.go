@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"html/template"
 	"path"
-	"slices"
 	"strings"
 	"sync"
 
@@ -42,7 +41,12 @@ func (v view) Current(i item) bool { return i.Link.file == v.page.name }
 
 // Open reports whether a section of the navigation is expanded.
 func (v view) Open(s section) bool {
-	return slices.Contains(v.manual.pagesOf(s), v.page) || v.page.name == homePage && s.Title == v.Sections[0].Title
+	for _, p := range v.manual.pagesOf(s) {
+		if p == v.page {
+			return true
+		}
+	}
+	return v.page.name == homePage && s.Title == v.Sections[0].Title
 }
 
 func (m *Manual) render(p *page, onNode bool) ([]byte, error) {

@@ -13,8 +13,9 @@ import (
 type entry struct {
 	Title string   `json:"title"`
 	Names []string `json:"names,omitempty"`
-	Place string   `json:"place"` // the titles of the section and the page
-	URL   string   `json:"url"`   // relative to the site's root
+	Label string   `json:"label,omitempty"` // for the title of a page, its name in the navigation
+	Place string   `json:"place"`           // the titles of the section and the page
+	URL   string   `json:"url"`             // relative to the site's root
 	Text  string   `json:"text"`
 }
 
@@ -22,8 +23,12 @@ type entry struct {
 func (m *Manual) searchIndex() []byte {
 	var entries []*entry
 	for _, s := range m.sections {
-		for _, p := range m.pagesOf(s) {
-			entries = append(entries, p.entries(s.Title+" › "+p.title())...)
+		for i, p := range m.pagesOf(s) {
+			ofPage := p.entries(s.Title + " › " + p.title())
+			if len(ofPage) > 0 {
+				ofPage[0].Label = i.Title
+			}
+			entries = append(entries, ofPage...)
 		}
 	}
 	encoded, err := json.Marshal(entries)

@@ -2,8 +2,10 @@
 // directory cannot load modules. It runs before the page is drawn, so that the page never has the wrong theme.
 'use strict';
 (() => {
-  /** @typedef {{title: string, names?: string[], place: string, url: string, text: string}} Entry */
-  /** @typedef {{entry: Entry, names: string[], title: string, place: string, text: string}} Searchable */
+  /** @typedef {{title: string, names?: string[], label?: string, place: string, url: string, text: string}} Entry */
+  /** @typedef {{entry: Entry, names: string[], label: string[], title: string, place: string, text: string}} Searchable */
+  /** @typedef {{raw: string, name: string}} Name */
+  /** @typedef {{words: string[], names: Name[]}} Query */
 
   const root = new URL('..', /** @type {HTMLScriptElement} */ (document.currentScript).src);
   const maxResults = 20;
@@ -75,44 +77,67 @@
   // fold makes the spellings of a name equal: --data-dir, data_dir and DATA_DIR. It keeps the length of the text.
   const fold = (/** @type {string} */ text) => text.toLowerCase().replace(/[_.\u2010-\u2015]/g, '-');
 
-  // wordsOf splits a query. It drops the quotes, values and labels around a name that was pasted from elsewhere.
-  const wordsOf = (/** @type {string} */ query) => fold(query.slice(0, 200).replace(/"code":|\{[^}]*=.*|=\S*/g, ' '))
-    .split(/[^\p{L}\p{N}/-]+/u).map((word) => word.replace(/^-+|-+$/g, '')).filter(Boolean);
+  // wordsOf splits a text, and drops the punctuation around its words.
+  const wordsOf = (/** @type {string} */ text) =>
+    fold(text).split(/[^\p{L}\p{N}/-]+/u).map((word) => word.replace(/^-+|-+$/g, '')).filter(Boolean);
+
+  const stemOf = (/** @type {string} */ word) => word.length > 4 ? word.replace(/(ing|ed|es|e|s)$/, '') : word;
+
+  // namePattern matches what can be a flag, variable, config, error code, metric, alert or page within pasted text.
+  const namePattern = /--[a-z][\w-]*|\bChronik[A-Z]\w+|\b[A-Z][A-Z-]+\.md|\b[A-Za-z]\w*(?:[_.]\w+)+/g;
+
+  /** @returns {Query} */
+  function parseQuery(/** @type {string} */ text) {
+    const start = text.slice(0, 2000);
+    const names = [...new Set(start.match(namePattern))].slice(0, 20);
+    return {words: wordsOf(start).slice(0, 30), names: names.map((raw) => ({raw, name: wordsOf(raw).join(' ')}))};
+  }
 
   /** @returns {Searchable} */
   const searchable = (/** @type {Entry} */ entry) => ({
     entry,
     names: (entry.names ?? [entry.title]).map((name) => wordsOf(name).join(' ')),
+    label: wordsOf(entry.label ?? ''),
     title: fold(entry.title),
     place: fold(entry.place),
     text: fold(entry.text),
   });
 
-  // nameScore ranks an entry that defines the query as a name. It is 0 for any other entry.
-  function nameScore(/** @type {Searchable} */ {entry, names, text}, /** @type {string} */ name, /** @type {boolean} */ isFlag) {
-    const definesFlag = entry.names?.[0].startsWith('-');
-    if (isFlag && !definesFlag) return new RegExp(`--${name}(?![a-z-])`).test(text) ? 1000 : 0;
-    if (names.includes(name)) return definesFlag && !isFlag ? 2500 : 3000; // A topic config can have a flag's name.
+  // nameScore ranks an entry that defines a name. It is 0 for any other entry.
+  function nameScore(/** @type {Searchable} */ {entry, names, text}, /** @type {Name} */ {raw, name}) {
+    if (raw.endsWith('.md')) return entry.label && `/${entry.url}`.includes(`/${raw.slice(0, -3)}.html`) ? 900 : 0;
+    const isFlag = raw.startsWith('--'), definesFlag = entry.names?.[0].startsWith('-');
+    if (isFlag && !definesFlag) return text.split(`--${name}`).slice(1).some((rest) => !/^[a-z-]/.test(rest)) ? 600 : 0;
+    if (names.includes(name)) return definesFlag && !isFlag ? 800 : 900; // A topic config can have a flag's name.
     // A flag is also an environment variable, and a histogram has series with suffixes.
     const alias = definesFlag ? name.replace(/^chronik-/, '') : name.replace(/-(bucket|sum|count)$/, '');
-    return entry.names && names.includes(alias) ? 2000 : 0;
+    return entry.names && names.includes(alias) ? 700 : 0;
   }
 
-  // score is 0 for an entry that does not match. A name outranks any mention, and its row in the reference is first.
-  function score(/** @type {Searchable} */ item, /** @type {string[]} */ words, /** @type {boolean} */ isFlag) {
-    const query = words.join(' ');
-    const named = nameScore(item, query, isFlag);
-    if (named > 0) return named + (item.entry.names && item.entry.url.startsWith('reference/') ? 1 : 0);
+  // textScore ranks an entry that contains all words. It is 0 for any other entry.
+  function textScore(/** @type {Searchable} */ item, /** @type {string[]} */ words) {
+    const {entry} = item, phrase = words.join(' '), stems = words.map(stemOf);
+    if (item.names.includes(phrase) && entry.names && entry.url.startsWith('reference/ERRORS')) return 550;
+    if (stems.every((stem) => item.label.some((word) => word.startsWith(stem)))) return 500;
+    // A plain word is also the name of many unrelated fields and values, which a reader rarely means.
+    if (item.names.includes(phrase) && (!entry.names || /[ -]/.test(phrase))) return 450;
     let total = 0;
-    for (const word of words) {
-      const stem = word.length > 4 ? word.replace(/(ing|ed|es|e|s)$/, '') : word;
-      const inTitle = item.title.includes(stem) ? (item.entry.names ? 6 : 12) : 0;
+    for (const stem of stems) {
+      const inTitle = item.title.includes(stem) ? (entry.names ? 6 : 12) : 0;
       const points = inTitle + (item.place.includes(stem) ? 4 : 0) + Math.min(item.text.split(stem, 5).length - 1, 4);
       if (points === 0) return 0;
       total += points;
     }
-    const describesTask = /^(guides|operations)\//.test(item.entry.url);
-    return total + (item.text.includes(query) ? 5 : 0) + (describesTask ? 3 : 0);
+    const describesTask = /^(guides|operations)\//.test(entry.url);
+    return Math.min(total, 400) + (item.text.includes(phrase) ? 5 : 0) + (describesTask ? 3 : 0);
+  }
+
+  // score ranks a name above any text, an earlier name of the query above a later name, and the reference's row for a
+  // name above the rows of other pages. Entries with equal scores keep the order of the navigation.
+  function score(/** @type {Searchable} */ item, /** @type {Query} */ {words, names}) {
+    const inReference = item.entry.names && /^reference\/(ERRORS|CLI|SETTINGS|TOPIC-CONFIGS|METRICS)/.test(item.entry.url) ? 1 : 0;
+    const named = names.map((name, i) => nameScore(item, name) - 2 * i).filter((points) => points > 0);
+    return named.length > 0 ? Math.max(...named) + inReference : textScore(item, words);
   }
 
   function resultOf(/** @type {Searchable} */ {entry, text}, /** @type {string[]} */ words) {
@@ -154,8 +179,8 @@
         status.textContent = /** @type {Error} */ (error).message;
         return;
       }
-      const words = wordsOf(input.value), isFlag = /^\W*--/.test(input.value);
-      const found = words.length === 0 ? [] : items.map((item) => ({item, points: score(item, words, isFlag)}))
+      const query = parseQuery(input.value), {words} = query;
+      const found = words.length === 0 ? [] : items.map((item) => ({item, points: score(item, query)}))
         .filter(({points}) => points > 0).sort((a, b) => b.points - a.points);
       list.replaceChildren(...found.slice(0, maxResults).map(({item}) => resultOf(item, words)));
       if (found.length === 0) status.textContent = 'No section contains all of these words.';
