@@ -55,7 +55,7 @@ func Parse(source fs.FS) (*Manual, error) {
 		return nil, err
 	}
 	release := newestRelease.FindSubmatch(m.files["CHANGELOG.md"])
-	if release == nil || m.pages[homePage] == nil {
+	if release == nil || m.pages[homePage] == nil || m.pages[homePage].title() == "" {
 		return nil, fmt.Errorf("the manual needs %s, and a section for a release in CHANGELOG.md", homePage)
 	}
 	m.Version = string(release[1])

@@ -130,7 +130,7 @@ func (p *page) labelCells() {
 	}
 }
 
-const wideTableColumns = 4
+const wideTableColumns = 3
 
 // identifier matches the name at the start of a code span, without the value in `--flag=VALUE`.
 var identifier = regexp.MustCompile(`^-*[A-Za-z_][\w. -]*`)

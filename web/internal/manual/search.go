@@ -21,7 +21,8 @@ type entry struct {
 
 // searchIndex is a script and not a JSON file, because a page that was opened from a directory cannot fetch files.
 func (m *Manual) searchIndex() []byte {
-	var entries []*entry
+	entries := m.pages[homePage].entries("Home")
+	entries[0].Label = "Home"
 	for _, s := range m.sections {
 		for i, p := range m.pagesOf(s) {
 			ofPage := p.entries(s.Title + " › " + p.title())

@@ -3,9 +3,9 @@
 'use strict';
 (() => {
   /** @typedef {{title: string, names?: string[], label?: string, place: string, url: string, text: string}} Entry */
-  /** @typedef {{entry: Entry, names: string[], label: string[], title: string, place: string, text: string}} Searchable */
+  /** @typedef {{entry: Entry, names: string[], defines: boolean, label: string, title: string, place: string, text: string}} Searchable */
   /** @typedef {{raw: string, name: string}} Name */
-  /** @typedef {{words: string[], names: Name[]}} Query */
+  /** @typedef {{words: string[], stems: RegExp[], names: Name[], mixed: boolean, literal: string}} Query */
 
   const root = new URL('..', /** @type {HTMLScriptElement} */ (document.currentScript).src);
   const maxResults = 20;
@@ -83,61 +83,86 @@
 
   const stemOf = (/** @type {string} */ word) => word.length > 4 ? word.replace(/(ing|ed|es|e|s)$/, '') : word;
 
-  // namePattern matches what can be a flag, variable, config, error code, metric, alert or page within pasted text.
-  const namePattern = /--[a-z][\w-]*|\bChronik[A-Z]\w+|\b[A-Z][A-Z-]+\.md|\b[A-Za-z]\w*(?:[_.]\w+)+/g;
+  // namePattern matches the names within pasted text.
+  const namePattern = new RegExp([
+    /--[a-z][\w-]*/, // a flag
+    /\bChronik[A-Z]\w+/, // an alert
+    /\b(?:[a-z]+\/)*[A-Z][A-Z-]+\.md(?:#[\w-]+)?/, // a page
+    /\b[A-Za-z]\w*(?:[_.]\w+)+/, // a variable, config, metric or error code
+    /(?<="code": ?"|\()[a-z]+(?=[";)])/, // an error code of one word, in a response or a message of the CLI
+  ].map((pattern) => pattern.source).join('|'), 'g');
+
+  // definingPages have the row that defines a name. Other pages only repeat names.
+  const definingPages = /^reference\/(ERRORS|CLI|SETTINGS|TOPIC-CONFIGS|METRICS)/;
 
   /** @returns {Query} */
   function parseQuery(/** @type {string} */ text) {
     const start = text.slice(0, 2000);
-    const names = [...new Set(start.match(namePattern))].slice(0, 20);
-    return {words: wordsOf(start).slice(0, 30), names: names.map((raw) => ({raw, name: wordsOf(raw).join(' ')}))};
+    const names = [...new Set(start.match(namePattern))].slice(0, 20).map((raw) => ({raw, name: wordsOf(raw).join(' ')}));
+    const rest = wordsOf(start.replace(namePattern, ' ').replace(/"code":|=\S*/g, ' ')).slice(0, 30);
+    const words = names.length > 0 ? [...rest, ...names.flatMap(({name}) => name.split(' '))] : rest;
+    // wordsOf leaves no character that is special in a pattern. A stem must be at the start of a word.
+    const stems = words.map((word) => new RegExp(`(?<![a-z0-9])${stemOf(word)}`, 'g'));
+    return {words, stems, names, mixed: names.length > 0 && rest.length > 0, literal: fold(start.trim())};
   }
 
   /** @returns {Searchable} */
   const searchable = (/** @type {Entry} */ entry) => ({
     entry,
     names: (entry.names ?? [entry.title]).map((name) => wordsOf(name).join(' ')),
-    label: wordsOf(entry.label ?? ''),
+    defines: entry.names !== undefined && definingPages.test(entry.url),
+    label: fold(entry.label ?? ''),
     title: fold(entry.title),
     place: fold(entry.place),
     text: fold(entry.text),
   });
 
+  // isPage reports whether a path of the repository, with or without an anchor, names an entry.
+  function isPage(/** @type {Entry} */ entry, /** @type {string} */ path) {
+    const url = '/' + path.replace(/^.*docs\//, '').replace(/^README\.md/, 'index.md').replace('.md', '.html');
+    return url.includes('#') ? `/${entry.url}`.endsWith(url) : Boolean(entry.label) && `/${entry.url}`.includes(url);
+  }
+
   // nameScore ranks an entry that defines a name. It is 0 for any other entry.
-  function nameScore(/** @type {Searchable} */ {entry, names, text}, /** @type {Name} */ {raw, name}) {
-    if (raw.endsWith('.md')) return entry.label && `/${entry.url}`.includes(`/${raw.slice(0, -3)}.html`) ? 900 : 0;
+  function nameScore(/** @type {Searchable} */ {entry, names, defines, text}, /** @type {Name} */ {raw, name}) {
+    if (raw.includes('.md')) return isPage(entry, raw) ? 900 : 0;
+    if (/^[a-z]+$/.test(raw) && !entry.url.startsWith('reference/ERRORS')) return 0;
     const isFlag = raw.startsWith('--'), definesFlag = entry.names?.[0].startsWith('-');
-    if (isFlag && !definesFlag) return text.split(`--${name}`).slice(1).some((rest) => !/^[a-z-]/.test(rest)) ? 600 : 0;
+    if (isFlag && !definesFlag) return text.split(`--${name}`).slice(1).some((rest) => !/^[a-z-]/.test(rest)) ? 650 : 0;
     if (names.includes(name)) return definesFlag && !isFlag ? 800 : 900; // A topic config can have a flag's name.
     // A flag is also an environment variable, and a histogram has series with suffixes.
     const alias = definesFlag ? name.replace(/^chronik-/, '') : name.replace(/-(bucket|sum|count)$/, '');
-    return entry.names && names.includes(alias) ? 700 : 0;
+    if (entry.names && names.includes(alias)) return 700;
+    return defines && names.some((defined) => defined.startsWith(name)) ? 600 : 0;
   }
 
   // textScore ranks an entry that contains all words. It is 0 for any other entry.
-  function textScore(/** @type {Searchable} */ item, /** @type {string[]} */ words) {
-    const {entry} = item, phrase = words.join(' '), stems = words.map(stemOf);
-    if (item.names.includes(phrase) && entry.names && entry.url.startsWith('reference/ERRORS')) return 550;
-    if (stems.every((stem) => item.label.some((word) => word.startsWith(stem)))) return 500;
+  function textScore(/** @type {Searchable} */ item, /** @type {Query} */ {words, stems, literal}) {
+    const {entry} = item, phrase = words.join(' ');
+    const count = (/** @type {string} */ text, /** @type {RegExp} */ stem) => text.match(stem)?.length ?? 0;
+    if (item.defines && item.names.includes(phrase) && entry.url.startsWith('reference/ERRORS')) return 550;
+    if (item.label && stems.every((stem) => count(item.label, stem))) return 500;
     // A plain word is also the name of many unrelated fields and values, which a reader rarely means.
-    if (item.names.includes(phrase) && (!entry.names || /[ -]/.test(phrase))) return 450;
+    if (item.names.includes(phrase) && (!entry.names || item.defines && /[ -]/.test(phrase))) return 450;
     let total = 0;
     for (const stem of stems) {
-      const inTitle = item.title.includes(stem) ? (entry.names ? 6 : 12) : 0;
-      const points = inTitle + (item.place.includes(stem) ? 4 : 0) + Math.min(item.text.split(stem, 5).length - 1, 4);
+      const inTitle = count(item.title, stem) && (entry.names ? 3 : 12);
+      const points = inTitle + (count(item.place, stem) && 4) + Math.min(count(item.text, stem), 4);
       if (points === 0) return 0;
       total += points;
     }
     const describesTask = /^(guides|operations)\//.test(entry.url);
-    return Math.min(total, 400) + (item.text.includes(phrase) ? 5 : 0) + (describesTask ? 3 : 0);
+    const isCommand = item.defines && item.names.some((name) => phrase.startsWith(name + ' '));
+    return Math.min(total, 300) + (item.text.includes(literal) ? 5 : 0) + (describesTask ? 3 : 0) + (isCommand ? 50 : 0);
   }
 
-  // score ranks a name above any text, an earlier name of the query above a later name, and the reference's row for a
-  // name above the rows of other pages. Entries with equal scores keep the order of the navigation.
-  function score(/** @type {Searchable} */ item, /** @type {Query} */ {words, names}) {
-    const inReference = item.entry.names && /^reference\/(ERRORS|CLI|SETTINGS|TOPIC-CONFIGS|METRICS)/.test(item.entry.url) ? 1 : 0;
-    const named = names.map((name, i) => nameScore(item, name) - 2 * i).filter((points) => points > 0);
-    return named.length > 0 ? Math.max(...named) + inReference : textScore(item, words);
+  // score ranks a name above any text, and an earlier name of the query above a later name. If the query has both names
+  // and other words, the entries that contain all of them come first. Equal scores keep the order of the navigation.
+  function score(/** @type {Searchable} */ item, /** @type {Query} */ query) {
+    const text = textScore(item, query);
+    if (query.mixed && text > 0) return 1000 + text;
+    const named = query.names.map((name, i) => nameScore(item, name) - 2 * i).filter((points) => points > 0);
+    return named.length > 0 ? Math.max(...named) + Number(item.defines) : text;
   }
 
   function resultOf(/** @type {Searchable} */ {entry, text}, /** @type {string[]} */ words) {
