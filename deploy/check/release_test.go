@@ -110,7 +110,7 @@ func TestFailedArchiveLeavesNoFile(t *testing.T) {
 	writeFile(t, dir+"/name", []byte("binary"), 0o700)
 	check := func(want string) {
 		t.Helper()
-		if _, err := runIn(t, dir, "deploy/release", "archive", "name"); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := runIn(t, dir, "deploy/release", "archive", "name", "docs"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 		if _, err := os.Stat(dir + "/name.tar.gz"); !errors.Is(err, os.ErrNotExist) {
