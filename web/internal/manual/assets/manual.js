@@ -95,11 +95,15 @@
   // definingPages have the row that defines a name. Other pages only repeat names.
   const definingPages = /^reference\/(ERRORS|CLI|SETTINGS|TOPIC-CONFIGS|METRICS)/;
 
+  // fillers are ignored in a query that is long enough to be a question.
+  const fillers = new Set('a an the how what why do does can i my we to is are of in'.split(' '));
+
   /** @returns {Query} */
   function parseQuery(/** @type {string} */ text) {
     const start = text.slice(0, 2000);
     const names = [...new Set(start.match(namePattern))].slice(0, 20).map((raw) => ({raw, name: wordsOf(raw).join(' ')}));
-    const rest = wordsOf(start.replace(namePattern, ' ').replace(/"code":|=\S*/g, ' ')).slice(0, 30);
+    const rest = wordsOf(start.replace(namePattern, ' ').replace(/"code":|=\S*/g, ' '))
+      .filter((word, _, all) => all.length < 4 || !fillers.has(word)).slice(0, 30);
     const words = names.length > 0 ? [...rest, ...names.flatMap(({name}) => name.split(' '))] : rest;
     // wordsOf leaves no character that is special in a pattern. A stem must be at the start of a word.
     const stems = words.map((word) => new RegExp(`(?<![a-z0-9])${stemOf(word)}`, 'g'));
@@ -156,13 +160,15 @@
     return Math.min(total, 300) + (item.text.includes(literal) ? 5 : 0) + (describesTask ? 3 : 0) + (isCommand ? 50 : 0);
   }
 
-  // score ranks a name above any text, and an earlier name of the query above a later name. If the query has both names
-  // and other words, the entries that contain all of them come first. Equal scores keep the order of the navigation.
+  // score ranks the rows that define a name first, with an earlier name of the query above a later name. If the query
+  // also has other words, the entries that contain all of it follow. Equal scores keep the order of the navigation.
   function score(/** @type {Searchable} */ item, /** @type {Query} */ query) {
+    const named = Math.max(0, ...query.names.map((name, i) => nameScore(item, name) - 2 * i));
+    if (item.defines && named > 750) return 1500 + named;
     const text = textScore(item, query);
-    if (query.mixed && text > 0) return 1000 + text;
-    const named = query.names.map((name, i) => nameScore(item, name) - 2 * i).filter((points) => points > 0);
-    return named.length > 0 ? Math.max(...named) + Number(item.defines) : text;
+    const hasAll = query.mixed && text > 0 && query.names.every(({raw}) => item.text.includes(fold(raw)));
+    if (hasAll) return 1000 + text;
+    return named > 0 ? named + Number(item.defines) : text;
   }
 
   function resultOf(/** @type {Searchable} */ {entry, text}, /** @type {string[]} */ words) {
