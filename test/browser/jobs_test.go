@@ -131,7 +131,7 @@ func (s *operator) findQueue() {
 	s.show("")
 	s.awaitAll(`[data-tile="Dead letters"] dd, [data-queue] th`, "60", "workers")
 	s.inspect("overview")
-	for _, width := range []int64{768, 1001, 1121, 1381} { // the top bar is fullest just above each breakpoint
+	for _, width := range []int64{768, 1001, 1071, 1121, 1381} { // the top bar is fullest just above each breakpoint
 		s.resize(width)
 		s.fits("top bar", width)
 	}
