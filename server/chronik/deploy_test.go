@@ -93,6 +93,19 @@ func imageCommand(t *testing.T) (command []string) {
 	return command
 }
 
+// podman 4.3 takes a default even though it knows the platform. It rejects "linux", and a default with a processor
+// is wrong on other processors.
+func TestImageBuildsOnTheBuildersPlatform(t *testing.T) {
+	text, err := os.ReadFile("../../Dockerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := regexp.MustCompile(`(?m)^(FROM --platform\S*|ARG BUILDPLATFORM.*)`).FindAllString(string(text), -1)
+	if want := []string{"FROM --platform=$BUILDPLATFORM"}; !slices.Equal(got, want) {
+		t.Errorf("the Dockerfile has %q, want %q", got, want)
+	}
+}
+
 func TestContainerDefaultsYield(t *testing.T) {
 	for name, values := range map[string][]string{ // from the image, the file, the variable and the flag
 		"secret-file":     {"/data/chronik.secret", "/b", "/c", "/d"},
