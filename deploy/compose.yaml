@@ -60,6 +60,8 @@ x-node: &node
     test: [CMD, /chronik, health, --server, "http://127.0.0.1:9100"]
   depends_on:
     secret: {condition: service_completed_successfully}
+    # Compose stops services in reverse order, and stopping nodes write a last restore point.
+    s3: {condition: service_started}
 
 services:
   # Creates the secret file once, as the nodes' user, which could not read a host file

@@ -56,6 +56,26 @@ func TestComposeBuildsTheImageOnce(t *testing.T) {
 	}
 }
 
+// Compose stops a service only after the services that depend on it.
+func TestComposeStopsTheObjectStoreLast(t *testing.T) {
+	nodes := 0
+	for name, s := range composeServices(t) {
+		store := s.Environment["CHRONIK_OBJECT_STORE"]
+		if store == nil {
+			continue
+		}
+		nodes++
+		_, endpoint, _ := strings.Cut(*store, "endpoint=http://")
+		server, _, _ := strings.Cut(endpoint, ":")
+		if _, ok := s.DependsOn[server]; !ok {
+			t.Errorf("%s must depend on %q, to which it writes a restore point when it stops", name, server)
+		}
+	}
+	if nodes != 3 {
+		t.Errorf("%d nodes have an object store, want 3", nodes)
+	}
+}
+
 func TestExemplarsLinkToJaeger2(t *testing.T) {
 	jaeger := composeServices(t)["jaeger"]
 	if !strings.HasPrefix(jaeger.Image, "jaegertracing/jaeger:2.") {
