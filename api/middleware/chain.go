@@ -126,7 +126,8 @@ var nosniff = []string{"nosniff"}
 
 // check judges Host and origin, and answers what browsers ask before a request.
 func (o *outer) check(w http.ResponseWriter, r *http.Request) (answered bool, err error) {
-	if !o.chain.hosts.allows(r.Host) && !o.open(r.URL.Path) && (o.chain.cfg.AnyHost == nil || !o.chain.cfg.AnyHost(r)) {
+	if !o.chain.hosts.allows(r.Host) && !usesLocalName(r) && !o.open(r.URL.Path) &&
+		(o.chain.cfg.AnyHost == nil || !o.chain.cfg.AnyHost(r)) {
 		return false, fmt.Errorf("%w: %.80q; add the name to the node's --allowed-hosts", ErrHostNotAllowed, r.Host)
 	}
 	if o.chain.cfg.AnyOrigin != nil && o.chain.cfg.AnyOrigin(r) {
@@ -231,6 +232,18 @@ func (h *hosts) allows(host string) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	return name == "localhost" || strings.HasSuffix(name, ".localhost") || h.names[name] ||
 		slices.ContainsFunc(h.suffixes, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
+}
+
+// usesLocalName reports whether a request came over the network with a host name that has no dot, such as a Compose
+// service name, which a node cannot know. No site on the internet can register and rebind such a name. A machine in the
+// local network can claim the name, so it is not accepted over loopback, which that machine cannot reach otherwise.
+func usesLocalName(r *http.Request) bool {
+	name := hostname(r.Host)
+	if name == "" || strings.ContainsAny(name, ".:[") {
+		return false
+	}
+	client, err := netip.ParseAddrPort(r.RemoteAddr)
+	return err == nil && !client.Addr().Unmap().IsLoopback()
 }
 
 // hostname strips the port.

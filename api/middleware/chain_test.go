@@ -156,6 +156,39 @@ func TestHostAndOrigin(t *testing.T) {
 	}
 }
 
+func TestNamesWithoutADot(t *testing.T) {
+	h := (&setup{}).serve(t, echo)
+	const container = "172.18.0.3:40000"
+	for _, tc := range []struct {
+		host, client string
+		want         int
+	}{
+		{"events:8080", container, 200},
+		{"app_events_1", container, 200},
+		{"events:8080", "[fd00::3]:40000", 200},
+		{"events:8080", "127.0.0.1:40000", 403},
+		{"events:8080", "[::1]:40000", 403},
+		{"events:8080", "[::ffff:127.0.0.1]:40000", 403},
+		{"events:8080", "", 403},
+		{"events.example:8080", container, 403},
+		{"events.:8080", container, 403}, // a top-level domain
+		{":8080", container, 403},
+		{"[events]:8080", container, 403},
+	} {
+		r := httptest.NewRequest("POST", "/r", nil)
+		r.Host, r.RemoteAddr = tc.host, tc.client
+		if w := do(h, r); w.Code != tc.want {
+			t.Errorf("%q from %q: status %d, want %d", tc.host, tc.client, w.Code, tc.want)
+		}
+	}
+	r := httptest.NewRequest("POST", "/r", nil)
+	r.Host, r.RemoteAddr = "events:8080", container
+	r.Header.Set("Origin", "https://evil.example")
+	if w := do(h, r); w.Code != 403 {
+		t.Errorf("a page of another origin got the status %d", w.Code)
+	}
+}
+
 func TestBadOriginIsAnError(t *testing.T) {
 	_, err := NewChain(Config{Now: time.Now, Registry: prometheus.NewRegistry(), AllowedOrigins: []string{"console"}})
 	if err == nil {

@@ -164,7 +164,7 @@ type Security struct {
 	OIDCGroupsClaim      string `name:"oidc-groups-claim" env:"CHRONIK_OIDC_GROUPS_CLAIM" default:"groups" group:"Identity provider (OIDC):" help:"Claim that holds the user's groups, for ACLs on Role:oidc:GROUP. Use dots for nested claims, as in realm_access.roles."`
 	OIDCAdminGroup       string `name:"oidc-admin-group" env:"CHRONIK_OIDC_ADMIN_GROUP" placeholder:"GROUP" group:"Identity provider (OIDC):" help:"Group at the identity provider whose users are administrators."`
 
-	AllowedHosts []string `name:"allowed-hosts" env:"CHRONIK_ALLOWED_HOSTS" placeholder:"HOST" group:"Browsers and the console:" help:"Host header values to accept in addition to loopback names and the listen and advertised addresses. *.example.com matches subdomains, and * accepts all."`
+	AllowedHosts []string `name:"allowed-hosts" env:"CHRONIK_ALLOWED_HOSTS" placeholder:"HOST" group:"Browsers and the console:" help:"Host header values to accept in addition to loopback names, the listen and advertised addresses, and names without a dot from clients that are not on loopback. *.example.com matches subdomains, and * accepts all."`
 
 	AllowedOrigins []string `name:"allowed-origins" env:"CHRONIK_ALLOWED_ORIGINS" placeholder:"SCHEME://HOST" group:"Browsers and the console:" help:"Origins of other web pages that may use the API (CORS). https://*.example.com matches subdomains, http://localhost:* all ports."`
 
