@@ -156,7 +156,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 ##@ Random searches and long runs
 
 # .github/workflows/full.yml runs each part as a job.
-FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-endurance full-compat full-clients full-release
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-endurance full-compat full-clients full-containers full-release
 .PHONY: $(FULL)
 check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
 	bash .ci/run
@@ -185,6 +185,12 @@ full-clients:
 	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients behavior
 full-release:
 	$(MAKE) release-check alerts TOOL_FLAGS=--source
+# The image's build has no network, so it needs all modules in the cache.
+full-containers: ## build the image, and run it and the Compose file under podman, which it installs (needs root, Debian, micromamba)
+	.ci/install containers
+	go mod download
+	compose=$$(./deploy/tool docker-compose) && weed=$$(./deploy/tool weed) && \
+	CHRONIK_TEST_CONTAINERS=1 CHRONIK_TEST_COMPOSE=$$compose CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -timeout 40m -v ./test/containers
 
 test-full: ## run the unit and property tests of "make test" with all seeds and full loads
 	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(TESTED)
@@ -379,9 +385,9 @@ packages: ## add the chart and the Python and TypeScript packages to dist/ (need
 registry-chart: ## package the chart in bin/registry/, with the image repository IMAGE as its default
 	helm=$$(./deploy/tool helm) && HELM=$$helm deploy/release chart '$(IMAGE)' bin/registry
 
-BUILD_IMAGE = docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)'
+BUILD_IMAGE = DOCKER_BUILDKIT=1 docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)'
 
-image: ## build the container image chronik:VERSION (needs Docker)
+image: ## build the container image chronik:VERSION (needs Docker with BuildKit)
 	$(BUILD_IMAGE) .
 
 release-image: ## add the arm64 and amd64 images to dist/, as files for "docker load" (needs Docker with BuildKit)

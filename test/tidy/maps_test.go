@@ -33,6 +33,7 @@ var runBy = map[string]string{
 	"test/browser":                   "browser browser-jaeger",
 	"test/chaos":                     "chaos upgrade test-root",
 	"test/clienttypes":               "test",
+	"test/containers":                "full-containers",
 	"test/coordinator":               "test",
 	"test/endurance":                 "test-long",
 	"test/failover":                  "bench-failover",
