@@ -13,9 +13,9 @@ ARG VERSION=0.6.0
 ARG COMMIT=unknown
 
 # Go cross-compiles, so an image for another processor needs no emulator.
-# Docker needs BuildKit for this variable. It can have no default for Docker's legacy builder,
-# because podman 4.3 always takes the default, and rejects a default that names no processor.
-FROM --platform=$BUILDPLATFORM golang:1.27 AS build
+# Docker's legacy builder needs the default. In the FROM line, podman 4.3 would take the default and reject it.
+ARG COMPILE_ON=${BUILDPLATFORM:-linux}
+FROM --platform=$COMPILE_ON golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -385,9 +385,9 @@ packages: ## add the chart and the Python and TypeScript packages to dist/ (need
 registry-chart: ## package the chart in bin/registry/, with the image repository IMAGE as its default
 	helm=$$(./deploy/tool helm) && HELM=$$helm deploy/release chart '$(IMAGE)' bin/registry
 
-BUILD_IMAGE = DOCKER_BUILDKIT=1 docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)'
+BUILD_IMAGE = docker build --tag chronik:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg 'COMMIT=$(COMMIT)'
 
-image: ## build the container image chronik:VERSION (needs Docker with BuildKit)
+image: ## build the container image chronik:VERSION (needs Docker)
 	$(BUILD_IMAGE) .
 
 release-image: ## add the arm64 and amd64 images to dist/, as files for "docker load" (needs Docker with BuildKit)

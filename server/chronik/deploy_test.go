@@ -93,15 +93,14 @@ func imageCommand(t *testing.T) (command []string) {
 	return command
 }
 
-// podman 4.3 takes a default even though it knows the platform. It rejects "linux", and a default with a processor
-// is wrong on other processors.
+// Docker's legacy builder rejects an empty platform, and podman 4.3 rejects the default "linux" in a FROM line.
 func TestImageBuildsOnTheBuildersPlatform(t *testing.T) {
 	text, err := os.ReadFile("../../Dockerfile")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := regexp.MustCompile(`(?m)^(FROM --platform\S*|ARG BUILDPLATFORM.*)`).FindAllString(string(text), -1)
-	if want := []string{"FROM --platform=$BUILDPLATFORM"}; !slices.Equal(got, want) {
+	got := regexp.MustCompile(`(?m)^(FROM --platform\S*|ARG .*BUILDPLATFORM.*)`).FindAllString(string(text), -1)
+	if want := []string{"ARG COMPILE_ON=${BUILDPLATFORM:-linux}", "FROM --platform=$COMPILE_ON"}; !slices.Equal(got, want) {
 		t.Errorf("the Dockerfile has %q, want %q", got, want)
 	}
 }
