@@ -44,7 +44,7 @@ marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
 # Packages that only "make test-long" tests completely, and packages with targets of their own.
 MODEL      := ./test/servertest/internal/model
 LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance $(MODEL)
-OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./test/durablestreams ./kafka/compat
+OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./test/durablestreams ./test/powerloss ./kafka/compat
 
 # The longest packages start first.
 TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./test/transactions ./storage/kv \
@@ -125,8 +125,11 @@ test-s3: ## back up to and restore from SeaweedFS and MinIO (needs both, or micr
 	minio=$$(./deploy/tool minio) && weed=$$(./deploy/tool weed) && \
 	CHRONIK_TEST_MINIO=$$minio CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -p 1 -run '^TestS3Servers' ./server/chronik ./kafka/compat
 
-test-root: ## test a full disk, failing syncs, low memory, a network partition, the image and Compose (needs root, strace, ip)
+POWER_LOSS = mkdir -p bin && CHRONIK_TEST_ROOT=1 $(TEST) -count=1 -v -artifacts -outputdir $(CURDIR)/bin
+
+test-root: ## test a full disk, failing syncs, power cuts, low memory, a network partition, the image and Compose (needs root, strace, ip, python3)
 	CHRONIK_TEST_ROOT=1 $(TEST) -count=1 -v -run 'TestRoot|SyncError|Image|Vanished' ./test/chaos ./server/chronik ./raft/wire ./storage/plog
+	$(POWER_LOSS) -run TestRoot ./test/powerloss
 
 upgrade: ## upgrade three nodes from each earlier release under load, with a rollback (needs the full Git history)
 	CHRONIK_UPGRADE=1 $(TEST) -count=1 -timeout 14m -parallel 3 -v -run '^TestUpgrade' ./test/chaos
@@ -156,7 +159,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 ##@ Random searches and long runs
 
 # .github/workflows/full.yml runs each part as a job.
-FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-endurance full-compat full-clients full-containers full-release
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-power-loss full-endurance full-compat full-clients full-containers full-release
 .PHONY: $(FULL)
 check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
 	bash .ci/run
@@ -178,6 +181,9 @@ full-fuzz:
 full-chaos:
 	$(MAKE) chaos-reference
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
+# Needs root, python3, xfsprogs and btrfs-progs.
+full-power-loss:
+	export CHRONIK_POWER_CUTS=$${CHRONIK_POWER_CUTS:-100}; $(POWER_LOSS) -timeout 3h -run '^TestFileSystems$$' ./test/powerloss
 full-endurance:
 	ENDURANCE_TIME=$${ENDURANCE_TIME:-1h} $(TEST) -count=1 -timeout 0 -v -run TestRealLimits ./test/endurance
 full-compat: compat-full
@@ -236,11 +242,12 @@ soak: ## crash the storage engine at random moments for SOAKTIME (10s)
 
 ##@ Static checks
 
-lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs shellcheck, python3, npm)
+lint-scripts: ## run shellcheck, Ruff, mypy, and tsc --checkJs on the console (needs shellcheck, python3, npm)
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
-	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.9
-	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover test/durablestreams
+	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.9 mypy==2.5.0
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python test/failover test/durablestreams test/powerloss
+	"$(CACHE)/lint/bin/mypy" --strict --cache-dir "$(CACHE)/lint/mypy" test/powerloss
 	web/typecheck/run
 
 lint-workflows: ## check the GitHub workflows with actionlint

@@ -38,6 +38,7 @@ var runBy = map[string]string{
 	"test/endurance":                 "test-long",
 	"test/failover":                  "bench-failover",
 	"test/internal/skipcheck":        "check-full",
+	"test/powerloss":                 "test-root full-power-loss",
 	"test/realrun":                   "realrun",
 	"test/released":                  "test behavior",
 	"test/released/apicheck":         "api-check",
