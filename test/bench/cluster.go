@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/chroniklog/chronik/test/internal/httpcall"
 	"github.com/chroniklog/chronik/test/loopback"
 )
@@ -69,10 +71,13 @@ func (b *bench) startTrioUnder(ctx context.Context, under *profile, binary, name
 			return nil, err
 		}
 	}
+	// A first start needs every node, so the exit of any node must end the wait for the other nodes.
+	ready, waiting := errgroup.WithContext(ctx)
 	for _, p := range t.nodes {
-		if err := p.readyHTTP(ctx, "/readyz"); err != nil {
-			return nil, err
-		}
+		ready.Go(func() error { return p.readyHTTP(waiting, "/readyz") })
+	}
+	if err := ready.Wait(); err != nil {
+		return nil, err
 	}
 	return t, t.waitRegistered(ctx)
 }
