@@ -46,6 +46,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 			batches, err = nil, nil // the page ends here, so that the next request gets the error and its cause
 		}
 		taken, corrupt := reader.TakeBatches(ctx, batches)
+		batches = nil // the next fetch may wait for memory, and must not keep these batches meanwhile
 		if len(taken) > 0 {
 			delay = p.client.Charge(len(taken))
 		}
@@ -78,7 +79,6 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 			break
 		}
 		if yields {
-			batches = nil
 			reader.Release()
 		}
 		if throttled && p.client.throttle(ctx, out, delay, nil) != nil {

@@ -7,6 +7,7 @@ import "github.com/chroniklog/chronik/server/internal/keyindex"
 type fullLog interface {
 	Log
 	streamer
+	admitter
 	abortLister
 	timeFinder
 	purger

@@ -68,6 +68,14 @@ func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso
 	return batches, offs, nil
 }
 
+type admissionKey struct{}
+
+// WithAdmission returns a context for reads that call admit before they load a batch above their size limit from this
+// node's disk; see plog.Log.ReadAdmitted. It must not be used for reads by key, or for reads whose results are shared.
+func WithAdmission(ctx context.Context, admit func(size int) bool) context.Context {
+	return context.WithValue(ctx, admissionKey{}, admit)
+}
+
 // readError converts the error of a failed read. It returns OffsetTrimmedError if the log start has moved past from.
 func (r *Replica) readError(from int64, err error) error {
 	if start := r.Offsets().LogStart; start > from {

@@ -15,6 +15,9 @@ type (
 	streamer interface {
 		Stream(from, limit int64, maxBytes int, committed bool) *plog.Stream
 	}
+	admitter interface {
+		ReadAdmitted(from, limit int64, maxBytes int, committed bool, admit func(size int) bool) ([]byte, error)
+	}
 	abortLister interface {
 		ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error)
 	}
@@ -47,6 +50,7 @@ type (
 type adaptedLog struct {
 	Log
 	streamer
+	admitter
 	abortLister
 	timeFinder
 	purger
@@ -62,7 +66,7 @@ func adaptLog(log Log) fullLog {
 	f := fallbackLog{log}
 	p := methodsOr[purger](log, f)
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
-		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
+		log, methodsOr[streamer](log, f), methodsOr[admitter](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
 		methodsOr[backlogWriter](log, f), methodsOr[eraser](log, f), methodsOr[keyindex.LocalLog](log, f),
 	}
@@ -96,6 +100,13 @@ func (fallbackLog) CompactionStamp(int64, int64) uint64      { return 0 }
 func (fallbackLog) SizeBetween(int64, int64) int64           { return 0 }
 
 func (f fallbackLog) ReadInto(_ []byte, from, limit int64, maxBytes int) ([]byte, error) {
+	return f.Read(from, limit, maxBytes)
+}
+
+func (f fallbackLog) ReadAdmitted(from, limit int64, maxBytes int, committed bool, _ func(int) bool) ([]byte, error) {
+	if committed {
+		return f.ReadCommitted(from, limit, maxBytes)
+	}
 	return f.Read(from, limit, maxBytes)
 }
 

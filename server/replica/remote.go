@@ -131,13 +131,15 @@ func modeOf(iso partition.Isolation, list bool) readMode {
 
 // readLog reads from the disk or, if that no longer has the offset, from the object store.
 func (r *Replica) readLog(ctx context.Context, from, limit int64, maxBytes int, mode readMode) (batches []byte, aborted []plog.AbortedTransaction, err error) {
-	switch mode {
-	case keepAborted:
-		batches, err = r.log.Read(from, limit, maxBytes)
-	case hideAborted:
-		batches, err = r.log.ReadCommitted(from, limit, maxBytes)
-	case listAborted:
+	switch admit, _ := ctx.Value(admissionKey{}).(func(int) bool); {
+	case mode == listAborted:
 		batches, aborted, err = r.log.ReadWithAborted(from, limit, maxBytes)
+	case admit != nil:
+		batches, err = r.log.ReadAdmitted(from, limit, maxBytes, mode == hideAborted, admit)
+	case mode == hideAborted:
+		batches, err = r.log.ReadCommitted(from, limit, maxBytes)
+	default:
+		batches, err = r.log.Read(from, limit, maxBytes)
 	}
 	if !errors.Is(err, plog.ErrTrimmed) {
 		return batches, aborted, err

@@ -14,7 +14,7 @@ type AbortedTransaction struct{ ProducerID, FirstOffset, MarkerOffset int64 }
 // marker. If compaction has removed the marker of an extra entry, the client would skip committed records too.
 // The order matters for KafkaJS, which does not sort the list and takes at most one entry from it per record.
 func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []AbortedTransaction, error) {
-	b, f, err := l.readStable(from, limit, maxBytes)
+	b, f, err := l.readStable(from, limit, maxBytes, nil)
 	if err != nil || len(f) == 0 {
 		return b, nil, err
 	}
@@ -69,7 +69,11 @@ func (f abortIndex) list(b []byte) (list []AbortedTransaction, err error) {
 // stable offset. Aborted batches are replaced by empty ones. Abort markers then have nothing left to
 // abort, so they are returned as commit markers.
 func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
-	b, f, err := l.readStable(from, limit, maxBytes)
+	return l.readCommitted(from, limit, maxBytes, nil)
+}
+
+func (l *Log) readCommitted(from, limit int64, maxBytes int, admit func(size int) bool) ([]byte, error) {
+	b, f, err := l.readStable(from, limit, maxBytes, admit)
 	if err != nil || len(f) == 0 {
 		return b, err
 	}
@@ -105,10 +109,10 @@ func asCommit(h *record.Header, b []byte) []byte {
 // readStable reads batches, and then looks up the abort markers that apply to them. A truncation, a
 // trim or compaction may remove a marker between these two steps. Aborted batches would then appear
 // committed, so readStable starts over if that may have happened.
-func (l *Log) readStable(from, limit int64, maxBytes int) ([]byte, abortIndex, error) {
+func (l *Log) readStable(from, limit int64, maxBytes int, admit func(size int) bool) ([]byte, abortIndex, error) {
 	for {
 		before := l.version()
-		b, err := l.Read(from, limit, maxBytes)
+		b, err := l.read(nil, from, limit, maxBytes, admit)
 		if err != nil || len(b) == 0 || !before.hasAborts {
 			return b, nil, err
 		}

@@ -33,6 +33,20 @@ func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 
 // ReadInto is Read with a buffer that the result may be a part of. It should have segment.IndexBytes beyond maxBytes.
 func (l *Log) ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, error) {
+	return l.read(buf, from, limit, maxBytes, nil)
+}
+
+// ReadAdmitted is Read, or ReadCommitted if committed is set, for a caller with limited memory. Before it loads a batch
+// that is larger than maxBytes from disk, it calls admit with the batch's size. If admit returns false, the read ends
+// before that batch, so the result may be empty.
+func (l *Log) ReadAdmitted(from, limit int64, maxBytes int, committed bool, admit func(size int) bool) ([]byte, error) {
+	if committed {
+		return l.readCommitted(from, limit, maxBytes, admit)
+	}
+	return l.read(nil, from, limit, maxBytes, admit)
+}
+
+func (l *Log) read(buf []byte, from, limit int64, maxBytes int, admit func(size int) bool) ([]byte, error) {
 	list := slicePool.Get().(*[][]byte)
 	defer slicePool.Put(list)
 	at, to := from, limit // at is the read position; compaction has removed all offsets in [from, at)
@@ -66,7 +80,7 @@ func (l *Log) ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, err
 		if !ok {
 			panic(fmt.Sprintf("plog: log %s: offset %d is neither in memory nor in a segment", l.id, at))
 		}
-		b, next, err := l.readSegment(buf, &view, at, to, maxBytes)
+		b, next, err := l.readSegment(buf, &view, at, to, maxBytes, admit)
 		if l.viewInvalid(&view, gen) {
 			continue
 		}
@@ -77,7 +91,7 @@ func (l *Log) ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, err
 			return b, nil
 		}
 		if next <= at {
-			to = at // the batch at this offset ends after limit
+			to = at // the batch at this offset ends after limit, or was not admitted
 		}
 		at = max(at, next)
 	}
@@ -97,17 +111,17 @@ func (l *Log) checkRange(from int64) error {
 }
 
 // readSegment reads from view, a copy of a segment's metadata. It rebuilds an invalid index and updates view.
-func (l *Log) readSegment(buf []byte, view *segment.Segment, from, limit int64, maxBytes int,
+func (l *Log) readSegment(buf []byte, view *segment.Segment, from, limit int64, maxBytes int, admit func(size int) bool,
 ) (b []byte, next int64, err error) {
 	if err := l.prepareIndex(view, false); err != nil {
 		return nil, from, err
 	}
-	b, next, err = view.ReadInto(buf, l.s.segFiles, from, limit, maxBytes)
+	b, next, err = view.ReadAdmitted(buf, l.s.segFiles, from, limit, maxBytes, admit)
 	if errors.Is(err, segment.ErrIndex) {
 		if err := l.prepareIndex(view, true); err != nil {
 			return nil, from, err
 		}
-		b, next, err = view.ReadInto(buf, l.s.segFiles, from, limit, maxBytes)
+		b, next, err = view.ReadAdmitted(buf, l.s.segFiles, from, limit, maxBytes, admit)
 	}
 	return b, next, err
 }

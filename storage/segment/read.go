@@ -58,13 +58,20 @@ func (s *Segment) ReadNext(files *Files, from, limit int64, maxBytes int) (b []b
 
 // ReadInto is ReadNext with a result that is a part of buf, if that is large enough.
 func (s *Segment) ReadInto(buf []byte, files *Files, from, limit int64, maxBytes int) (b []byte, next int64, err error) {
+	return s.ReadAdmitted(buf, files, from, limit, maxBytes, nil)
+}
+
+// ReadAdmitted is ReadInto for a caller with limited memory. Unless admit is nil, it is called with the size of a batch
+// that is larger than maxBytes, before that batch is loaded. If it returns false, the read ends before the batch.
+func (s *Segment) ReadAdmitted(buf []byte, files *Files, from, limit int64, maxBytes int, admit func(size int) bool,
+) (b []byte, next int64, err error) {
 	for _, d := range s.Damaged { // a batch there may pass its CRC, and still have the wrong offset
 		if d.From.Next <= from && from < d.To.Next {
 			return nil, from, fmt.Errorf("%w: the bytes from %d on are damaged", ErrCorrupt, d.From.Pos)
 		} else if from < d.From.Next {
 			before := *s
 			before.End, before.Damaged = d.From, slices.DeleteFunc(slices.Clone(s.Damaged), func(x Damage) bool { return x.From.Pos >= d.From.Pos })
-			return before.ReadInto(buf, files, from, limit, maxBytes)
+			return before.ReadAdmitted(buf, files, from, limit, maxBytes, admit)
 		}
 	}
 	m, err := s.Seek(files, from)
@@ -87,7 +94,7 @@ func (s *Segment) ReadInto(buf []byte, files *Files, from, limit int64, maxBytes
 	if err := readFull(f, buf, m.Pos); err != nil {
 		return nil, from, err
 	}
-	c := cutter{s: s, f: f, from: from, limit: limit, maxBytes: maxBytes}
+	c := cutter{s: s, f: f, from: from, limit: limit, maxBytes: maxBytes, admit: admit}
 	return c.cut(m, buf)
 }
 
@@ -97,6 +104,7 @@ type cutter struct {
 	f           *Handle
 	from, limit int64
 	maxBytes    int
+	admit       func(size int) bool
 }
 
 // cut takes the bytes from m on; where they end before the first batch that is
@@ -111,7 +119,7 @@ func (c *cutter) cut(m Mark, buf []byte) (b []byte, end int64, err error) {
 				break
 			}
 			more, err := c.grow(m, buf[at:])
-			if err != nil {
+			if err != nil || more == nil {
 				return nil, m.Next, err
 			}
 			buf, start, at = more, 0, 0
@@ -165,7 +173,7 @@ func (c *cutter) check(m Mark, b []byte, first bool) (record.Header, error) {
 	return h, nil
 }
 
-// grow reads the whole batch at m, of which have holds the beginning.
+// grow reads the whole batch at m, of which have holds the beginning. It returns nil if the batch is not admitted.
 func (c *cutter) grow(m Mark, have []byte) ([]byte, error) {
 	size := int64(record.HeaderLen)
 	if len(have) >= record.HeaderLen {
@@ -181,6 +189,9 @@ func (c *cutter) grow(m Mark, have []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d bytes at byte %d are not a batch", ErrCorrupt, rest, m.Pos)
 	}
 	size = min(max(size, int64(len(have))+1), rest)
+	if c.admit != nil && size > int64(max(c.maxBytes, record.HeaderLen)) && !c.admit(int(size)) {
+		return nil, nil
+	}
 	buf := make([]byte, size)
 	copy(buf, have)
 	return buf, readFull(c.f, buf[len(have):], m.Pos+int64(len(have)))

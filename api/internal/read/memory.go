@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -27,21 +28,32 @@ func (r *Reader) heldBytes() int {
 	return n
 }
 
-// readWithinBudget is readLog for a result that the response has memory for.
+// admission is the state of one call of readWithinBudget.
+type admission struct {
+	refused bool // the log has left a batch on disk, because there is no room for it
+	queued  bool // see holdFetch
+}
+
+// readWithinBudget is readLog for a result that the response has memory for. A batch that is larger than the request
+// is counted before it is loaded from disk. Otherwise, any number of responses could each hold such a batch at once.
 func (r *Reader) readWithinBudget(ctx context.Context, ps *partitionState, req server.ReadRequest) (server.ReadResult, error) {
-	for {
-		res, err := r.readLog(ctx, ps, req)
-		if err != nil || len(res.Batches) == 0 {
+	reading := ctx
+	if r.opts.Memory != nil && r.follow == nil && !req.ByKey { // the streams that follow a partition share one read
+		reading = replica.WithAdmission(ctx, r.admit)
+	}
+	for r.admission = (admission{}); ; r.admission.refused = false {
+		res, err := r.readLog(reading, ps, req)
+		if err != nil || len(res.Batches) == 0 && !r.admission.refused {
 			return res, err
 		}
-		r.holds.fetched = len(res.Batches)
-		need := r.heldBytes()
+		extra := 0
 		if r.opts.Memory.Full() && hasCompressed(res.Batches) { // even a tiny batch may expand to a large one
-			need += FetchBytes
+			extra = FetchBytes
 		}
-		if r.opts.Memory.TryHold(need) {
+		if !r.admission.refused && r.holdFetch(len(res.Batches), extra) {
 			return res, nil
 		}
+		need := r.heldBytes() + extra
 		if r.loan != nil {
 			r.loan.Release()
 		}
@@ -51,6 +63,25 @@ func (r *Reader) readWithinBudget(ctx context.Context, ps *partitionState, req s
 			return server.ReadResult{}, err
 		}
 	}
+}
+
+func (r *Reader) admit(size int) bool {
+	r.admission.refused = !r.holdFetch(size, 0)
+	return !r.admission.refused
+}
+
+// holdFetch counts a fetch of size bytes and some extra bytes, and reports whether there is room for them.
+//
+// A response that holds memory is never refused more. Before a large batch, the reader therefore gives up its previous
+// fetch and queues like a new response. A merge or a key listing cannot do that, because it still needs its earlier fetches.
+func (r *Reader) holdFetch(size, extra int) bool {
+	if size > BatchFetchBytes && !r.admission.queued && r.merge == nil && r.keys == nil {
+		r.admission.queued = true
+		r.decoder, r.rec, r.holds.decompressed = record.Reader{}, record.Record{}, 0
+		r.opts.Memory.Hold(0)
+	}
+	r.holds.fetched = size
+	return r.opts.Memory.TryHold(r.heldBytes() + extra)
 }
 
 func hasCompressed(batches []byte) bool {

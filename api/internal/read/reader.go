@@ -66,9 +66,10 @@ type Reader struct {
 	uncharged  int // quota cost of the records delivered since the last charge
 	quotaDelay time.Duration
 
-	ahead readAhead
-	holds holdings
-	loan  *server.Loan // of the last FetchBatches
+	ahead     readAhead
+	holds     holdings
+	admission admission
+	loan      *server.Loan // of the last FetchBatches
 
 	decoder record.Reader
 	rec     record.Record

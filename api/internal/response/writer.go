@@ -85,11 +85,14 @@ func (w *Writer) Start() {
 	w.W.WriteHeader(w.Status)
 }
 
+// maxKeptBytes limits the buffer that a response keeps between two writes, when nothing counts the buffer's memory.
+const maxKeptBytes = 2 << 20
+
 // Drain writes the buffer and empties it.
 func (w *Writer) Drain() {
 	if w.Start(); w.Buf != nil {
 		w.Send(w.Buf.B)
-		if w.Buf.B = w.Buf.B[:0]; w.Reserved() {
+		if w.Buf.B = w.Buf.B[:0]; w.Reserved() || cap(w.Buf.B) > maxKeptBytes {
 			w.Buf.B = nil
 			w.unreserve()
 		}

@@ -373,6 +373,16 @@
     - "server/queue: Options.Erasure: new exported name"
     - "server/queue: Service.ErasureHolders: new exported name"
 
+- reason: The API counts a large batch against its memory for responses before the log loads the batch from a segment.
+  changes:
+    - "server/replica: WithAdmission: new exported name"
+    - "storage/plog: Log.ReadAdmitted: new exported name"
+    - "storage/segment: Segment.ReadAdmitted: new exported name"
+
+- reason: The node gives the mirrors the list of transactions that a planned promotion waits for.
+  changes:
+    - "server/transactions: Front.OpenKafkaTransactions: new exported name"
+
 - reason: The model test searches the synced files of a node for erased records.
   changes:
     - "test/servertest: Node.VisitSynced: new exported name"
