@@ -16,7 +16,8 @@ func (n *Node) openMirrors() (err error) {
 	n.mirrors, err = mirror.New(mirror.Options{
 		Node: n.cfg.NodeID, Broker: n.broker, Peers: peerMethod{n.peers.cluster, forward.MethodMirrors},
 		Groups: n.groupFront(), Schemas: n.schemas, Security: n.Security(), Queues: n.queues, DeleteGroup: n.groupFront().Delete,
-		OpenTransactions: n.txns.OpenKafkaTransactions, CheckPush: endpoints.Check, FenceLease: n.o.Tuning.FenceLease,
+		OpenTransactions: n.txns.OpenKafkaTransactions, AllOpenTransactions: n.front.OpenKafkaTransactions,
+		CheckPush: endpoints.Check, FenceLease: n.o.Tuning.FenceLease,
 		Logger: n.log.With("part", "mirrors"), Registry: n.registry, Now: n.o.Now,
 		Allow: n.cfg.MirrorAllow, Listeners: n.clusterListeners, HasObjectStore: n.objects.store != nil, FetchMemory: int64(n.cfg.MaxInFlightBytes),
 		StoreErasedTo: n.objects.backup.ErasedTo,

@@ -23,7 +23,7 @@ func (c *Catalog) availability() availability {
 }
 
 // Settle waits until the changes of this node's partitions are stored, and returns the queues that have locked
-// records. It first applies what the metadata says about a planned promotion.
+// records in the loaded partitions. It first applies what the metadata says about a planned promotion.
 func (s *Service) Settle(ctx context.Context) (busy []string, err error) {
 	s.noteChange("")
 	var rounds []*writeRound

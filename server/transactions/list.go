@@ -200,12 +200,30 @@ func (c *Coordinator) knows(ctx context.Context, shards []int32, open []txn.Open
 	return yes, nil
 }
 
-// OpenKafkaTransactions returns the ids of those that this node coordinates.
+func isOpenKafkaTransaction(id string, state txn.State) bool {
+	return state == txn.Ongoing && !strings.HasPrefix(id, ownPrefix)
+}
+
+// OpenKafkaTransactions returns the ids of the cluster's open Kafka transactions. It fails instead of omitting a partition.
+func (f *Front) OpenKafkaTransactions(ctx context.Context) (ids []string, _ error) {
+	list, err := f.List(ctx, Listing{Open: true})
+	if err != nil {
+		return nil, fmt.Errorf("list the open Kafka transactions: %w", err)
+	}
+	for _, d := range list {
+		if isOpenKafkaTransaction(d.ID, d.State) {
+			ids = append(ids, d.ID)
+		}
+	}
+	return ids, nil
+}
+
+// OpenKafkaTransactions returns the ids of the open Kafka transactions in the partitions that this node has loaded.
 func (c *Coordinator) OpenKafkaTransactions() (ids []string) {
 	for _, s := range c.shards.Loaded() {
 		s.mu.Lock()
 		for e := range s.active {
-			if e.t.State == txn.Ongoing && !strings.HasPrefix(e.t.ID, ownPrefix) {
+			if isOpenKafkaTransaction(e.t.ID, e.t.State) {
 				ids = append(ids, e.t.ID)
 			}
 		}

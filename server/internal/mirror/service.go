@@ -66,10 +66,11 @@ type Options struct {
 	Registry prometheus.Registerer
 	Now      func() time.Time
 
-	Queues           *queue.Service
-	DeleteGroup      func(ctx context.Context, id string) error
-	OpenTransactions func() []string
-	CheckPush        func(ctx context.Context, url string) error // applies --push-allow
+	Queues              *queue.Service
+	DeleteGroup         func(ctx context.Context, id string) error
+	OpenTransactions    func() []string                             // the Kafka transactions that this node has loaded
+	AllOpenTransactions func(context.Context) ([]string, error)     // the Kafka transactions of the whole cluster
+	CheckPush           func(ctx context.Context, url string) error // applies --push-allow
 
 	Allow          []string        // --mirror-allow
 	Listeners      func() []string // see egress.Options

@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/txncut"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -160,7 +161,29 @@ func (s *Service) settle(ctx context.Context, index uint64) ([]string, error) {
 		busy[i] = res.Busy
 		return err
 	})
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(busy...)))), err
+	all := slices.Concat(busy...)
+	if err == nil && len(all) == 0 {
+		all, err = s.busyAnywhere(ctx)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all))), err
+}
+
+// busyAnywhere asks the leader of every partition what the fence must wait for. The nodes report only on the partitions
+// that they have loaded, so they omit a partition that is moving, is loading or has no leader. Every live node must
+// have applied the fence, so that no job is locked and no transaction begins after its partition has been asked.
+func (s *Service) busyAnywhere(ctx context.Context) (busy []string, _ error) {
+	switch s.meta.ReadOnly().Fence.Stage {
+	case readonly.Draining:
+		queues := s.o.Queues.List()
+		for i, status := range s.o.Queues.Status(ctx, queues...) {
+			if slices.ContainsFunc(status.Partitions, func(p queue.PartitionStatus) bool { return p.Unavailable || p.Locked > 0 }) {
+				busy = append(busy, queues[i].Name)
+			}
+		}
+	case readonly.Closing:
+		return s.o.AllOpenTransactions(ctx)
+	}
+	return busy, nil
 }
 
 // awaitNodes waits until the live nodes know what this one does.
