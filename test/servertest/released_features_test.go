@@ -21,6 +21,7 @@ func TestOpensReleasedQueuesAndSchemas(t *testing.T) {
 	eachReleasedSource(t, "4fbd93f2", func(t *testing.T, release, source string) {
 		endpoint := newPushEndpoint(t).listen()
 		d := openRelease(t, release, source, pushAllow(endpoint.addr))
+		checkReleasedLock(t, d, keepsLocks(release, source))
 		checkReleasedQueue(t, d.Node)
 		checkReleasedSchemas(t, d.Node)
 		checkReleasedUpload(t, d.Node)
@@ -59,12 +60,29 @@ func TestOpensReleasedSchedulesAndTiers(t *testing.T) {
 	})
 }
 
-func checkReleasedQueue(t *testing.T, n *Node) {
+// checkReleasedLock receives the available jobs. The accepted jobs stay done. The locked job is delivered again if
+// its lock is lost, and otherwise its receipt still renews the lock.
+func checkReleasedLock(t *testing.T, d securedDir, kept bool) {
 	t.Helper()
-	// The accepted records stay done, and the lock is lost.
-	if jobs := storedReceive(t, n, 2); jobs["locked"].Receipt == "" || jobs["waiting"].Delivery != 1 {
+	if !kept {
+		if jobs := storedReceive(t, d.Node, 2); jobs["locked"].Receipt == "" || jobs["waiting"].Delivery != 1 {
+			t.Errorf("received %+v", jobs)
+		}
+		return
+	}
+	if jobs := storedReceive(t, d.Node, 1); jobs["waiting"].Delivery != 1 {
 		t.Errorf("received %+v", jobs)
 	}
+	renewal := `{"renew":[{"receipt":` + d.file("locked.receipt") + `}]}`
+	var acked struct{ Failed int }
+	a := call(t, d.Node, "POST /v1/queues/work/ack", renewal, jsonType).want(t, http.StatusOK)
+	if a.decode(t, &acked); acked.Failed > 0 {
+		t.Errorf("the stored lock was not renewed: %s", a.body)
+	}
+}
+
+func checkReleasedQueue(t *testing.T, n *Node) {
+	t.Helper()
 	var q struct {
 		Waiting, Locked, Delayed, Dead int
 		Ordering                       string

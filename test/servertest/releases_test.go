@@ -32,7 +32,7 @@ func releasedSources() []releasedSource {
 	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2"} {
 		all = append(all, releasedSource{release, "data"}, releasedSource{release, "backup"})
 	}
-	for _, release := range []string{"bd4177f0", "4c4724d6"} {
+	for _, release := range []string{"bd4177f0", "4c4724d6", "0.6.0"} {
 		all = append(all, releasedSource{release, "data"}, releasedSource{release, "backup"}, releasedSource{release, "bucket"})
 	}
 	return all
@@ -56,6 +56,12 @@ func eachReleasedSource(t *testing.T, first string, test func(t *testing.T, rele
 // or restores its "backup" or "bucket" into a new node.
 func openRelease(t *testing.T, release, source string, opts ...Option) securedDir {
 	t.Helper()
+	return openReleaseAfter(t, 2*time.Second, release, source, opts...)
+}
+
+// openReleaseAfter is openRelease with a clock that starts the given time after the archive's creation.
+func openReleaseAfter(t *testing.T, age time.Duration, release, source string, opts ...Option) securedDir {
+	t.Helper()
 	d := securedDir{t: t, files: TempDir(t)}
 	unpack(t, "testdata/release-"+release+".tar.gz", d.files)
 	made, err := time.Parse(time.RFC3339, d.file("made"))
@@ -67,7 +73,7 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 	if _, err := os.Stat(bucket); err == nil && source == "data" {
 		opts = append(opts, withStore("file://"+bucket, 0, time.Hour))
 	}
-	d.Node = Start(t, append(opts, WithClock(clockFrom(made.Add(2*time.Second))), WithConfig(func(c *config.Config) {
+	d.Node = Start(t, append(opts, WithClock(clockFrom(made.Add(age))), WithConfig(func(c *config.Config) {
 		c.RetentionCheckInterval = 20 * time.Millisecond
 		if source == "data" {
 			c.DataDir = filepath.Join(d.files, source)
