@@ -61,7 +61,8 @@ func newPlan(s selection) (plan, error) {
 	if _, ok := mutations()[s.mutation]; !ok && s.mutation != "" {
 		return p, fmt.Errorf("%q is not one of %v", s.mutation, slices.Sorted(maps.Keys(mutations())))
 	}
-	enabledOperations, err := enabled(p, s.operations, operations(), 0.6)
+	// A seed with few operations is short and reaches their rare states. A seed with many operations combines them.
+	enabledOperations, err := enabled(p, s.operations, operations(), pick(p.random("breadth"), 0.15, 0.3, 0.6))
 	if err != nil {
 		return p, err
 	}
@@ -94,15 +95,13 @@ func newPlan(s selection) (plan, error) {
 	return p, nil
 }
 
-// limitMirrors leaves at most one of the operations that need a second cluster, and often none, because it doubles the nodes.
+// limitMirrors leaves at most one of the operations that need a second cluster.
 func (p plan) limitMirrors(names []string) []string {
-	rng, kinds := p.random("standby"), []string{"mirror", "standby"}
-	kept := pick(rng, kinds...)
+	kinds := []string{"mirror", "standby"}
+	kept := pick(p.random("standby"), kinds...)
 	switch {
 	case p.steps == 1: // the short seed of TestSeed
 		kept = "mirror"
-	case p.operations == "" && len(names) > len(kinds):
-		kept = pick(rng, kept, "")
 	case !slices.Contains(names, kept):
 		return names
 	}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+	"golang.org/x/sync/semaphore"
 )
 
 func TestMain(m *testing.M) {
@@ -37,22 +40,37 @@ func TestSeed(t *testing.T) {
 // passed. A process per seed keeps panics, goroutines and heaps apart.
 func TestSeeds(t *testing.T) {
 	var wg sync.WaitGroup
-	queue := make(chan selection)
-	for range number(t, "MODEL_PARALLEL", 3) {
-		wg.Go(func() {
-			for s := range queue {
-				runProcess(t, s)
-			}
-		})
-	}
 	defer wg.Wait()
-	defer close(queue)
+	capacity := int64(runtime.GOMAXPROCS(0) * loadPerProcessor)
+	least := capacity / int64(max(number(t, "MODEL_PARALLEL", 3), 1))
+	processors := semaphore.NewWeighted(capacity)
 	for s := range selections(t) {
-		if t.Failed() && os.Getenv("MODEL_CONTINUE") == "" {
+		p, err := newPlan(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		share := min(max(p.load(), least), capacity)
+		if processors.Acquire(t.Context(), share) != nil || t.Failed() && os.Getenv("MODEL_CONTINUE") == "" {
 			return
 		}
-		queue <- s
+		wg.Go(func() {
+			defer processors.Release(share)
+			runProcess(t, s)
+		})
 	}
+}
+
+// loadPerProcessor limits the seeds that run at a time. Nodes that wait for a processor drop their followers,
+// and then miss the deadlines of the model.
+const loadPerProcessor = 12
+
+// load estimates the processor time that a seed needs, in operations. An idle cluster counts as four operations.
+func (p plan) load() int64 {
+	names := split(p.operations)
+	if slices.Contains(names, "mirror") || slices.Contains(names, "standby") {
+		return int64(len(names)) + 8
+	}
+	return int64(len(names)) + 4
 }
 
 // TestSavedSeedsAreValid fails when a saved seed names an operation or fault that was renamed.
