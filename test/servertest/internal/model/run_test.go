@@ -89,6 +89,7 @@ func newRun(t *testing.T, p plan) *run {
 	r.orders.conditions, r.leases.expiries = map[int]keyCondition{}, map[string]period{}
 	r.history = newHistory(&r.clock, p.fewIdempotencyKeys)
 	r.eventPartitions.Store(initialEventPartitions)
+	r.schedules.clock.jump(-scheduleClockLag)
 	r.ctx, r.cancel = context.WithCancel(t.Context())
 	r.active, r.stop = context.WithCancel(r.ctx)
 	var err error

@@ -17,6 +17,9 @@ const (
 
 	// maxMinutes pass in a run, so that "missed": "all" covers any outage.
 	maxMinutes = 500
+	// scheduleClockLag keeps the schedules' clock behind the nodes' clock. As in a real cluster, a run's record is then
+	// never older than its due time, which the search for runs in a restored log relies on.
+	scheduleClockLag = 24 * time.Hour
 )
 
 // scheduleModel is what clients know about the schedules. Each field has one writer, and is read after that has stopped.

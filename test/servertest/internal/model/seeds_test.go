@@ -62,7 +62,7 @@ func TestSeeds(t *testing.T) {
 
 // loadPerProcessor limits the seeds that run at a time. Nodes that wait for a processor drop their followers,
 // and then miss the deadlines of the model.
-const loadPerProcessor = 12
+const loadPerProcessor = 18
 
 // load estimates the processor time that a seed needs, in operations. An idle cluster counts as four operations.
 func (p plan) load() int64 {
