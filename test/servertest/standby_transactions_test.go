@@ -221,6 +221,34 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
 }
 
+// Before its first cut, a standby compacts all that it has copied, including the holes that stand for commit markers.
+func TestStandbyMakesNoCutBelowWhatItHasCompacted(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"})
+	createSourceTopic(t, source, "credits", 1, nil)
+	transfer(t, source, "replaced")
+	first := openKafkaTransaction(t, source, "credits", "first") // The first copy of the state waits for it.
+	createMirror(t, n, standbySettings(false, source))
+	awaitMirror(t, n, "a copy of the state that waits", func(m client.Mirror) bool {
+		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return strings.Contains(s.Error, "waiting for the records") })
+	})
+	openKafkaTransaction(t, source, "credits", "second") // All later copies wait for it.
+	transfer(t, source, "half")
+	produce(t, source, "t?key=other", "after")
+	wait.Until(t, "the compaction during the first copy", func() bool {
+		return n.Node().Maintain(t.Context()) == nil && slices.Equal(values(t, n, "t", 0, ""), []string{"half", "after"})
+	})
+	if err := first.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	awaitMirror(t, n, "the first copy of the state", func(m client.Mirror) bool {
+		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return s.Kind == "state" && !s.SyncedAt.IsZero() })
+	})
+	wantWarning(t, promoteStandby(t, n, true).Warnings, "and so may a part of a committed transaction")
+	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "half")
+}
+
 func TestStandbyWaitsForTransactionsWhosePartitionsWereCompactedAway(t *testing.T) {
 	source, n := startStandby(t)
 	configs := map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"}

@@ -89,6 +89,7 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	}
 	s.assign() // so that the caller knows that a paused or frozen partition no longer grows
 	if req.Settle {
+		s.settleLogs()
 		res.Busy, err = s.o.Queues.Settle(ctx)
 		if s.meta.ReadOnly().Fence.Stage == readonly.Closing {
 			res.Busy = append(res.Busy, s.o.OpenTransactions()...)

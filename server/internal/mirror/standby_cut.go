@@ -31,6 +31,7 @@ import (
 // and of a floor in each partition, below which all transactions are included. FORMAT.md describes its entries.
 const (
 	cutValidKey   = "valid"
+	cutPendingKey = "pending"
 	floorsPrefix  = "floors/"
 	rewritePrefix = "rewrite/"
 )
@@ -65,9 +66,47 @@ func (s *standby) saveFloors(ctx context.Context, stable feed.Ends) error {
 	return s.copySpace(ctx, spaceCopy{spaces.StandbyCut, values}) // It writes cutValidKey last, in the order of the keys.
 }
 
+// prepareCut precedes the checkpoint of a first cut. Without a cut, compaction and tiering reach the ends of the logs.
+// prepareCut stops them on all nodes, and returns those ends, which are the lowest floors that the cut may have.
+func (s *standby) prepareCut(ctx context.Context) (feed.Ends, error) {
+	if m, err := s.confirm(ctx); err != nil || m.Promoted {
+		return nil, err
+	}
+	if err := s.copySpace(ctx, spaceCopy{spaces.StandbyCut, map[string][]byte{cutPendingKey: []byte("true")}}); err != nil {
+		return nil, err
+	}
+	if err := s.awaitNodes(ctx); err != nil {
+		return nil, err
+	}
+	topics, ends := feed.Topics(s.meta, s.replicas.Cache()), feed.Ends{}
+	for i, partitions := range feed.Offsets(ctx, s.o.Broker, topics) {
+		id := uuid.UUID(topics[i].Topic.ID)
+		for _, p := range partitions {
+			ends[id] = append(ends[id], p.Offsets.HighWatermark)
+		}
+	}
+	return ends, nil
+}
+
+// firstFloors are the higher of two offsets, because the source reports 0 for a partition that it cannot read.
+// A standby copies only committed records, so the transactions below its own ends are decided too.
+func firstFloors(stable, copied feed.Ends) feed.Ends {
+	floors := feed.Ends{}
+	for id, offsets := range stable {
+		floors[id] = slices.Clone(offsets)
+		for p := range min(len(offsets), len(copied[id])) {
+			floors[id][p] = max(offsets[p], copied[id][p])
+		}
+	}
+	return floors
+}
+
 // forgetCut precedes a change after which the cut does not describe the logs.
 func (s *standby) forgetCut(ctx context.Context) error {
 	s.nextFloors = nil
+	if s.waiting != nil {
+		s.waiting.copied = nil
+	}
 	if s.hasCut() {
 		if err := s.meta.SetEntries(ctx, spaces.StandbyCut, []meta.EntryChange{{Key: cutValidKey}}); err != nil {
 			return err

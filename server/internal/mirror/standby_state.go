@@ -53,6 +53,8 @@ type checkpoint struct {
 	// decided is set if logs have the decisions of package txncut. stable has the floors for them, if those were due.
 	decided bool
 	stable  feed.Ends
+	// copied is the result of prepareCut. A checkpoint without it cannot make a first cut.
+	copied feed.Ends
 	// committed are the partitions to which the newly decided transactions have written. It is nil until they are known.
 	committed map[source.Partition]bool
 	// anywhere is set if those transactions may have written to any partition, because the source cannot tell.
@@ -78,6 +80,9 @@ func (s *standby) beginCheckpoint(ctx context.Context, req *feed.Request) *check
 		}
 	}
 	req.Decisions = s.meta.Allows(format.StandbyCuts)
+	if m, err := s.mirror(); err == nil && !m.Standby.Adopting && req.Decisions && !s.undecided && !s.hasCut() {
+		c.copied, _ = s.prepareCut(ctx) // After a failure, the next checkpoint tries again.
+	}
 	req.Stable = s.nextFloors == nil || time.Since(s.floorsAt) > s.o.Interval
 	req.Logs = new(slices.AppendSeq([]feed.Position{}, maps.Values(s.positions)))
 	return c
@@ -89,7 +94,7 @@ func (s *standby) fill(c *checkpoint, res *feed.Response) *checkpoint {
 		return nil
 	}
 	c.ends, c.logs, c.decided, c.stable = maps.Clone(res.Ends), res.Logs, res.Decisions, res.Stable
-	c.anywhere = !c.decided
+	c.anywhere, s.undecided = !c.decided, !c.decided
 	for name := range s.staleSpaces {
 		if spaces.Of(name).Standby == spaces.AfterRecords {
 			c.spaces[name] = s.spaces[name]
@@ -117,6 +122,8 @@ func (s *standby) copyState(ctx context.Context) error {
 		s.waiting = nil
 	} else if s.now().Sub(c.at) < checkpointPatience*s.roundInterval() {
 		return err
+	} else if !s.hasCut() { // The first copy may take any time, so compaction and tiering cannot wait for it.
+		err = cmp.Or(s.forgetCut(ctx), err)
 	}
 	return s.sync(ctx, mirrorspec.SyncState, func(ctx context.Context) (synced, error) {
 		if err == nil {
@@ -314,10 +321,13 @@ func (s *standby) storeTransactions(ctx context.Context, c *checkpoint) error {
 	if !c.decided || c.stable == nil && s.hasCut() || slices.ContainsFunc(c.logs, func(l feed.Changes) bool { return l.Topic == transactions.Topic && l.Error != "" }) {
 		return nil
 	}
+	if !s.hasCut() && c.copied == nil {
+		return nil
+	}
 	// The floors trail by an interval, so that the marker of a committing transaction is not below them.
 	floors := s.nextFloors
 	if floors == nil {
-		floors = c.stable
+		floors = firstFloors(c.stable, c.copied)
 	}
 	s.nextFloors, s.floorsAt = c.stable, c.began
 	return s.saveFloors(ctx, floors)

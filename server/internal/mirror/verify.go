@@ -204,7 +204,7 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 		}
 	}
 	if stop := cmp.Or(t.Stop, state.Stop); v.Result == mirrorspec.Equal && stop.Reason != "" && !t.Forced {
-		v.Result, v.Detail = mirrorspec.Failed, fmt.Sprintf("the records below offset %d are equal, but the copy ends there (%s: %s)", v.To, stop.Reason, stop.Detail)
+		v.Result, v.Detail = mirrorspec.Failed, fmt.Sprintf("the records below offset %d are equal, but the copy ends there (%s: %s)", v.To, stop.Reason, m.Explain(stop))
 	}
 	return v, nil
 }
