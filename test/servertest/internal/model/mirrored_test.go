@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	apiclient "github.com/chroniklog/chronik/server/client"
@@ -262,8 +263,11 @@ func (s *standby) checkWriters(here *logs, ends map[partitionID]int64) (found []
 // runVerify runs the mirror's own comparison, and reports whether it found one of the differences that are allowed.
 func (s *standby) runVerify(mayDiffer func(partitionID) bool) (different bool) {
 	s.r.await("the mirror is verified", func() error {
+		stopped := false
 		summary, err := s.api(s.anyNode()).VerifyMirror(s.ctx, mirrorName, mirroredTopics(), func(v apiclient.MirrorVerification) error {
 			switch {
+			case v.Result == "failed" && strings.Contains(v.Detail, "the copy ends there (diverged") && mayDiffer(partitionID{v.Topic, v.Partition}):
+				stopped = true // Another replica of the source may still have the key that has stopped the copy.
 			case v.Result == "failed":
 				return fmt.Errorf("%+v", v)
 			case v.Result != "equal" && !mayDiffer(partitionID{v.Topic, v.Partition}):
@@ -271,7 +275,7 @@ func (s *standby) runVerify(mayDiffer func(partitionID) bool) (different bool) {
 			}
 			return nil
 		})
-		if different = summary.Different > 0; err == nil && summary.Partitions < len(mirroredTopics()) {
+		if different = stopped || summary.Different > 0; err == nil && summary.Partitions < len(mirroredTopics()) {
 			err = fmt.Errorf("it covers only %+v", summary)
 		}
 		return err
