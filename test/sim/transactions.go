@@ -341,6 +341,24 @@ func (w *world) undone(digest string) bool {
 	return true
 }
 
+// committedByLater reports whether the commit of a later transaction may have included a record whose abort marker
+// an unclean election has lost. A classic producer keeps its epoch, so nothing in the log separates its transactions.
+func (w *world) committedByLater(digest string) bool {
+	for _, t := range w.transactors {
+		var nth int
+		_, rest, found := strings.Cut(digest, fmt.Sprintf("x%d-", t.id))
+		if _, err := fmt.Sscanf(rest, "%d/", &nth); !found || err != nil || !t.classic {
+			continue
+		}
+		for later := nth + 1; later <= t.nth; later++ {
+			if t.fates[fmt.Sprintf("x%d-%d", t.id, later)] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // readCommitted reads what readers of committed records get on a leader: nothing
 // that is not committed, and all that is.
 func (w *world) readCommitted(n *node, x *part, from int64, size int) (next int64) {
@@ -355,7 +373,7 @@ func (w *world) readCommitted(n *node, x *part, from int64, size int) (next int6
 	err = eachRecord(batches, func(rec *record.Record, control bool) {
 		v := digest(rec, control)
 		// A partial copy of a shortened log does not know its open transactions.
-		unknown := rec.Offset < h.doubtful && (w.policies[p] != keeps || h.trimmed > 0)
+		unknown := rec.Offset < h.doubtful && (w.policies[p] != keeps || h.trimmed > 0 || w.committedByLater(v))
 		if rec.Offset >= from && !control && !unknown && w.undone(v) {
 			w.fail("a reader of committed records of partition %d on node %d got %q at offset %d", p, n.id, v, rec.Offset)
 		}

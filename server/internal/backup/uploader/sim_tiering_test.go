@@ -229,6 +229,13 @@ func TestSimulatedRetentionAfterRestart(t *testing.T) {
 	}
 }
 
+// In this seed, an unclean election loses the abort marker of a classic producer, whose next transaction commits.
+func TestSimulatedCommitAfterLostAbort(t *testing.T) {
+	if _, err := simulateTiering(Mutation{}, 1799538907, 1); err != nil {
+		t.Error(err)
+	}
+}
+
 // In this seed, a restarted replica is truncated below the high watermark of its checkpoint. Its compaction
 // must not take the open transaction that reuses those offsets for committed.
 func TestSimulatedCompactionAfterUncleanElection(t *testing.T) {
