@@ -221,31 +221,66 @@ func TestStandbyDoesNotCompactForAHalfTransaction(t *testing.T) {
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "whole")
 }
 
-// Before its first cut, a standby compacts all that it has copied, including the holes that stand for commit markers.
-func TestStandbyMakesNoCutBelowWhatItHasCompacted(t *testing.T) {
+// awaitLateState returns once a copy of the state has waited so long that the status shows it.
+func awaitLateState(t *testing.T, n *Node) {
+	t.Helper()
+	awaitMirror(t, n, "a copy of the state that waits", func(m client.Mirror) bool {
+		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return strings.Contains(s.Error, "waiting for the records") })
+	})
+}
+
+func commitKafkaTransaction(t *testing.T, cl *kgo.Client) {
+	t.Helper()
+	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startLateStandby returns a standby that has compacted half of a transaction during its first copy of the state.
+// Its second copy waits for the open transaction.
+func startLateStandby(t *testing.T) (source, n *Node, open *kgo.Client) {
+	t.Helper()
 	parallel(t)
-	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	source, n = Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
 	createSourceTopic(t, source, "t", 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"})
 	createSourceTopic(t, source, "credits", 1, nil)
 	transfer(t, source, "replaced")
 	first := openKafkaTransaction(t, source, "credits", "first") // The first copy of the state waits for it.
 	createMirror(t, n, standbySettings(false, source))
-	awaitMirror(t, n, "a copy of the state that waits", func(m client.Mirror) bool {
-		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return strings.Contains(s.Error, "waiting for the records") })
-	})
-	openKafkaTransaction(t, source, "credits", "second") // All later copies wait for it.
+	awaitLateState(t, n)
+	open = openKafkaTransaction(t, source, "credits", "second")
 	transfer(t, source, "half")
 	produce(t, source, "t?key=other", "after")
 	wait.Until(t, "the compaction during the first copy", func() bool {
 		return n.Node().Maintain(t.Context()) == nil && slices.Equal(values(t, n, "t", 0, ""), []string{"half", "after"})
 	})
-	if err := first.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
+	commitKafkaTransaction(t, first)
 	awaitMirror(t, n, "the first copy of the state", func(m client.Mirror) bool {
 		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return s.Kind == "state" && !s.SyncedAt.IsZero() })
 	})
+	return source, n, open
+}
+
+func TestStandbyMakesNoCutBelowWhatItHasCompacted(t *testing.T) {
+	_, n, _ := startLateStandby(t)
 	wantWarning(t, promoteStandby(t, n, true).Warnings, "and so may a part of a committed transaction")
+	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "half")
+}
+
+// A producer that always has an open transaction delays every copy of the state.
+func TestStandbyMakesACutAlthoughEveryCopyIsLate(t *testing.T) {
+	source, n, open := startLateStandby(t)
+	awaitLateState(t, n)
+	state := func(m client.Mirror) client.MirrorSync {
+		return m.Sync[slices.IndexFunc(m.Sync, func(s client.MirrorSync) bool { return s.Kind == "state" })]
+	}
+	first := state(awaitMirror(t, n, "a status", func(client.Mirror) bool { return true })).SyncedAt
+	openKafkaTransaction(t, source, "credits", "third")
+	transfer(t, source, "later")
+	commitKafkaTransaction(t, open)
+	awaitCopied(t, source, n, "t")
+	awaitMirror(t, n, "the second copy of the state", func(m client.Mirror) bool { return state(m).SyncedAt.After(first) })
+	wantWarning(t, promoteStandby(t, n, true).Warnings, "are set aside", "t/0 has 1")
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "half")
 }
 

@@ -74,8 +74,9 @@ func (r *Reader) admit(size int) bool {
 //
 // A response that holds memory is never refused more. Before a large batch, the reader therefore gives up its previous
 // fetch and queues like a new response. A merge or a key listing cannot do that, because it still needs its earlier fetches.
+// A full page does not queue either, because it reads on only to pass markers.
 func (r *Reader) holdFetch(size, extra int) bool {
-	if size > BatchFetchBytes && !r.admission.queued && r.merge == nil && r.keys == nil {
+	if size > BatchFetchBytes && !r.admission.queued && r.merge == nil && r.keys == nil && !r.Full() {
 		r.admission.queued = true
 		r.decoder, r.rec, r.holds.decompressed = record.Reader{}, record.Record{}, 0
 		r.opts.Memory.Hold(0)

@@ -47,7 +47,8 @@ type sourceCopy struct {
 	// nextFloors were read at floorsAt, and are stored when later floors replace them.
 	nextFloors feed.Ends
 	floorsAt   time.Time
-	undecided  bool // the last checkpoint had no decisions, because a node of either cluster is too old
+	// noCutDue is set while the first copy is late or fails, and while a node of either cluster is too old for a cut.
+	noCutDue bool
 	// ended is the outcome of the latest checkpoint. Unlike the other fields, the copy of the groups reads it.
 	ended atomic.Pointer[outcome]
 }

@@ -82,7 +82,7 @@ func (s *standby) adopt(ctx context.Context, m *mirrors.Mirror) error {
 // rewindState forgets what refers to records from the forks on. The next checkpoint copies all state again.
 func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]int64) error {
 	clear(s.positions)
-	s.waiting = nil
+	s.waiting, s.storedAt = nil, time.Time{}
 	if err := cmp.Or(s.forgetSync(ctx, mirrorspec.SyncState), s.forgetCut(ctx)); err != nil {
 		return err
 	}

@@ -176,8 +176,10 @@ func (s *Service) busyAnywhere(ctx context.Context) (busy []string, _ error) {
 	case readonly.Draining:
 		queues := s.o.Queues.List()
 		for i, status := range s.o.Queues.Status(ctx, queues...) {
-			if slices.ContainsFunc(status.Partitions, func(p queue.PartitionStatus) bool { return p.Unavailable || p.Locked > 0 }) {
+			if slices.ContainsFunc(status.Partitions, func(p queue.PartitionStatus) bool { return p.Locked > 0 }) {
 				busy = append(busy, queues[i].Name)
+			} else if slices.ContainsFunc(status.Partitions, func(p queue.PartitionStatus) bool { return p.Unavailable }) {
+				busy = append(busy, queues[i].Name+" (a partition is unavailable)")
 			}
 		}
 	case readonly.Closing:

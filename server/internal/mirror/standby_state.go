@@ -80,7 +80,7 @@ func (s *standby) beginCheckpoint(ctx context.Context, req *feed.Request) *check
 		}
 	}
 	req.Decisions = s.meta.Allows(format.StandbyCuts)
-	if m, err := s.mirror(); err == nil && !m.Standby.Adopting && req.Decisions && !s.undecided && !s.hasCut() {
+	if m, err := s.mirror(); err == nil && !m.Standby.Adopting && req.Decisions && !s.noCutDue && !s.hasCut() {
 		c.copied, _ = s.prepareCut(ctx) // After a failure, the next checkpoint tries again.
 	}
 	req.Stable = s.nextFloors == nil || time.Since(s.floorsAt) > s.o.Interval
@@ -94,7 +94,7 @@ func (s *standby) fill(c *checkpoint, res *feed.Response) *checkpoint {
 		return nil
 	}
 	c.ends, c.logs, c.decided, c.stable = maps.Clone(res.Ends), res.Logs, res.Decisions, res.Stable
-	c.anywhere, s.undecided = !c.decided, !c.decided
+	c.anywhere = !c.decided
 	for name := range s.staleSpaces {
 		if spaces.Of(name).Standby == spaces.AfterRecords {
 			c.spaces[name] = s.spaces[name]
@@ -122,7 +122,9 @@ func (s *standby) copyState(ctx context.Context) error {
 		s.waiting = nil
 	} else if s.now().Sub(c.at) < checkpointPatience*s.roundInterval() {
 		return err
-	} else if !s.hasCut() { // The first copy may take any time, so compaction and tiering cannot wait for it.
+	}
+	if err != nil && s.isFirstCopy() { // It may take any time, so compaction and tiering cannot wait for it.
+		s.noCutDue = true
 		err = cmp.Or(s.forgetCut(ctx), err)
 	}
 	return s.sync(ctx, mirrorspec.SyncState, func(ctx context.Context) (synced, error) {
@@ -136,12 +138,15 @@ func (s *standby) copyState(ctx context.Context) error {
 			err = s.storeCheckpoint(ctx, c)
 		}
 		if err == nil {
-			s.storedAt = c.at
+			s.storedAt, s.noCutDue = c.at, !c.decided
 		}
 		warnings := warningsOf("jobs and group offsets are copied without waiting for these partitions, so a failover may lose what was written there", leftOut)
 		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules]), warnings: warnings}, err
 	})
 }
+
+// isFirstCopy reports whether the logs may still lack a whole backlog, as in a new or rewound standby.
+func (s *standby) isFirstCopy() bool { return s.storedAt.IsZero() && !s.hasCut() }
 
 // unreadTransactions holds group offsets back while a partition of the transaction log accepts commits that are not
 // copied. A promotion would set those transactions aside, and their groups would skip the input.
@@ -212,7 +217,7 @@ func (s *standby) checkRecords(ctx context.Context, c *checkpoint) (leftOut []st
 	}
 	stalled := max(15*s.roundInterval(), 5*time.Second) // It outlasts an election.
 	limit := waitLimits{stalled: stalled, slow: 4 * stalled}
-	if !s.hasCut() { // The first copy may take any time.
+	if s.isFirstCopy() || s.noCutDue {
 		limit.slow = math.MaxInt64
 	}
 	var awaited, skipped []shortfall
