@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -112,6 +113,20 @@ func TestEveryFlippedBitCostsAtMostItsBatch(t *testing.T) {
 			k.wantReads(what, list)
 			k.repair(list...)
 			sameBatches(t, what, readAll(t, k.l), k.batches)
+		}
+	}
+}
+
+func TestRepairWithoutACopyIsLogged(t *testing.T) {
+	for at, want := range map[int]int{0: 1, record.HeaderLen: 0} { // The log restores a batch's offset, but not its records.
+		var logged bytes.Buffer
+		k := newDamageKit(t, 3, 5, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+		k.checkpoint()
+		k.crash(1, Config{})
+		k.overwrite(segment.HeaderBytes+at, func(b []byte) { b[0] ^= 1 })
+		k.repair(k.survey()...)
+		if got := bytes.Count(logged.Bytes(), []byte("damage was repaired without a copy")); got != want {
+			t.Errorf("byte %d: the message was logged %d times, want %d:\n%s", at, got, want, &logged)
 		}
 	}
 }

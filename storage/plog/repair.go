@@ -32,7 +32,7 @@ func (l *Log) Repair(ctx context.Context, patches []Patch) error {
 		// A copy would lose what the disk may still have in an unreadable range.
 		keepsFile := slices.ContainsFunc(views[i].Damaged, func(d segment.Damage) bool { return d.Unreadable && fills[d.From.Pos] == nil })
 		if err == nil && len(fills) > 0 && !keepsFile {
-			err = l.repairSegment(ctx, &views[i], gen, fills)
+			err = l.repairSegment(ctx, &views[i], gen, fills, len(patches) > 0)
 		}
 		if err != nil && !l.viewInvalid(&views[i], gen) {
 			return l.wrap("repair", err)
@@ -96,7 +96,8 @@ func (l *Log) keepDamaged(from int64, b []byte) error {
 	return l.s.writeFile(path.Join(dir, fmt.Sprintf("%x-%d-%020d.damaged", l.id.Topic, l.id.Partition, from)), b)
 }
 
-func (l *Log) repairSegment(ctx context.Context, view *segment.Segment, gen uint64, fills map[int64]Fill) error {
+// repairSegment logs the repair unless it is patched, because the source of the patches reports them.
+func (l *Log) repairSegment(ctx context.Context, view *segment.Segment, gen uint64, fills map[int64]Fill, patched bool) error {
 	if err := l.settle(ctx, view); err != nil {
 		return err
 	}
@@ -113,6 +114,9 @@ func (l *Log) repairSegment(ctx context.Context, view *segment.Segment, gen uint
 	if err != nil || !w.c.swap([]segment.Segment{*view}, &w) {
 		w.abandon()
 		return err
+	}
+	if !patched {
+		l.s.opts.Logger.Warn("damage was repaired without a copy", "log", l.id.String(), "segment", view.Name)
 	}
 	return l.s.Checkpoint(ctx)
 }

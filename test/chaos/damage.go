@@ -17,7 +17,10 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-const repairedMessage = "damaged records were repaired from an intact copy"
+const (
+	repairedMessage  = "damaged records were repaired from an intact copy"
+	correctedMessage = "damage was repaired without a copy" // as for a transaction marker
+)
 
 // CorruptBytes flips a bit of a stored record while its node is down, and
 // makes the node lead and read the whole partition: the damage must be found
@@ -52,13 +55,24 @@ func CorruptBytes() Nemesis {
 		l := NewLoad(s.Topic, 0, 0)
 		defer l.client.CloseIdleConnections()
 		return Await(ctx, func() error {
-			if len(victim.proc.Logged(repairedMessage)) > 0 {
+			if len(victim.proc.Logged(repairedMessage))+len(victim.proc.Logged(correctedMessage)) > 0 {
 				return nil
 			}
-			_, err := l.values(victim.URL, p.Number)
-			return errors.Join(fmt.Errorf("node %d has not found the damage in %s", victim.ID, flipped), err)
+			return errors.Join(fmt.Errorf("node %d has not found the damage in %s", victim.ID, flipped), l.readThrough(victim.URL, p))
 		})
 	}}
+}
+
+// readThrough reads a partition up to a high watermark. Transactions may have left gaps.
+func (l *Load) readThrough(url string, p Partition) error {
+	for offset := p.LogStart; offset < p.HighWatermark; {
+		page, err := l.page(url, p.Number, offset, "")
+		if err != nil || page.NextOffset <= offset {
+			return err
+		}
+		offset = page.NextOffset
+	}
+	return nil
 }
 
 // flipRecordBit flips a bit of a random batch in one of the files, but the last
