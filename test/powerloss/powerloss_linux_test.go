@@ -70,6 +70,11 @@ func TestFileSystems(t *testing.T) {
 	if err != nil || cuts < 5 {
 		t.Fatalf("CHRONIK_POWER_CUTS is %q, but must be a number of at least 5", setting)
 	}
+	defer func() { // Otherwise, "make check-full" would pass without a single cut.
+		if t.Skipped() {
+			t.Error("the cuts were requested, but this machine cannot run them")
+		}
+	}()
 	requireRoot(t)
 	fifth := cuts / 5
 	for _, fileSystem := range []string{"ext4", "xfs", "btrfs"} {
