@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +41,8 @@ func TestSeed(t *testing.T) {
 // TestSeeds runs the seeds MODEL_SEEDS, then consecutive seeds until MODEL_TIME has
 // passed. A process per seed keeps panics, goroutines and heaps apart.
 func TestSeeds(t *testing.T) {
+	var passed totals
+	defer func() { t.Log(&passed) }()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	capacity := int64(runtime.GOMAXPROCS(0) * loadPerProcessor)
@@ -55,9 +59,20 @@ func TestSeeds(t *testing.T) {
 		}
 		wg.Go(func() {
 			defer processors.Release(share)
-			runProcess(t, s)
+			if writes, ok := runProcess(t, s); ok {
+				passed.seeds.Add(1)
+				passed.faults.Add(int64(len(p.schedule)))
+				passed.writes.Add(writes)
+			}
 		})
 	}
+}
+
+// totals counts the work of the seeds that have passed.
+type totals struct{ seeds, faults, writes atomic.Int64 }
+
+func (s *totals) String() string {
+	return fmt.Sprintf("summary: %d seeds passed, with %d faults and %d acknowledged writes", s.seeds.Load(), s.faults.Load(), s.writes.Load())
 }
 
 // loadPerProcessor limits the seeds that run at a time. Nodes that wait for a processor drop their followers,
@@ -88,17 +103,24 @@ func seedProcess(t *testing.T, s selection) *exec.Cmd {
 	return cmd
 }
 
-func runProcess(t *testing.T, s selection) {
+// runProcess runs a seed, and returns the number of acknowledged writes that it checked.
+func runProcess(t *testing.T, s selection) (writes int64, passed bool) {
 	began := time.Now()
 	out, err := seedProcess(t, s).CombinedOutput()
 	if err != nil {
 		t.Errorf("seed %d failed: %v\n%s", s.seed, err, out)
-		return
+		return 0, false
 	}
-	t.Logf("seed %d passed in %.1fs", s.seed, time.Since(began).Seconds())
+	_, summary, _ := strings.Cut(string(out), "operations have stopped:")
+	if _, err := fmt.Sscan(summary, &writes); err != nil {
+		t.Errorf("seed %d did not report its writes: %v\n%s", s.seed, err, out)
+		return 0, false
+	}
+	t.Logf("seed %d passed in %.1fs, with %d acknowledged writes", s.seed, time.Since(began).Seconds(), writes)
 	if os.Getenv("MODEL_KEEP") != "" {
 		t.Logf("%s", out)
 	}
+	return writes, true
 }
 
 func selections(t *testing.T) iter.Seq[selection] {
