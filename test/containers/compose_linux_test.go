@@ -133,10 +133,22 @@ func (c *project) run(t *testing.T, args ...string) string {
 
 func (c *project) up(t *testing.T) {
 	t.Helper()
-	c.run(t, "up", "--detach", "--no-build", "--pull", "never", "s3", service(1), service(2), service(3))
+	up := []string{"up", "--detach", "--no-build", "--pull", "never", "s3"}
+	c.run(t, up...)
+	pinBridgeAddress(t)
+	c.run(t, append(up, service(1), service(2), service(3))...)
 	for node := 1; node <= nodeCount; node++ {
 		awaitHealth(t, container(node))
 	}
+}
+
+// pinBridgeAddress does what netavark does from version 1.9 on. Otherwise, the bridge takes the lowest MAC address of
+// its ports, and a container that has cached an earlier address cannot reach the DNS server for half a minute.
+func pinBridgeAddress(t *testing.T) {
+	t.Helper()
+	bridge := run(t, "podman", "network", "inspect", "--format", "{{.NetworkInterface}}", "chronik_default")
+	address := run(t, "sh", "-c", `ip -json link show "$0" | jq -er '.[0].address'`, bridge)
+	run(t, "ip", "link", "set", bridge, "address", address)
 }
 
 // startWrites writes distinct values through every node until stop is called. A write that fails is not retried.
