@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"encoding/binary"
+	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -93,15 +94,18 @@ func FuzzRequest(f *testing.F) {
 		}
 	}
 	f.Add(keyProduce, int16(9), sampleProduce(9).AppendTo(nil))
+	f.Add(keyMetadata, int16(99), []byte{}) // an unsupported version
+	f.Add(int16(999), int16(0), []byte{})   // an unknown API
 	k := New(Options{Groups: (*coordinator.Coordinator)(nil), Queues: &Queues{}})
+	client, _ := net.Pipe() // the log of an unsupported request has the client's address
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
-		if len(body) > 1<<16 || k.find(key) == nil || key == keyProduce {
+		if len(body) > 1<<16 || key == keyProduce {
 			return
 		}
 		b := binary.BigEndian.AppendUint16(nil, uint16(key))
 		b = binary.BigEndian.AppendUint16(b, uint16(version))
 		b = append(b, 0, 0, 0, 1, 0xff, 0xff)
-		c := &conn{k: k}
+		c := &conn{k: k, nc: client}
 		call, err := c.receive(&frame{c: c, key: key, b: append(b, body...)})
 		if err == nil && call.req == nil && !call.unsupported {
 			t.Error("neither a request nor an error")

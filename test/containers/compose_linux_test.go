@@ -142,7 +142,7 @@ func (c *project) up(t *testing.T) {
 	}
 }
 
-// pinBridgeAddress does what netavark does from version 1.9 on. Otherwise, the bridge takes the lowest MAC address of
+// pinBridgeAddress does what later versions of netavark do. Otherwise, the bridge takes the lowest MAC address of
 // its ports, and a container that has cached an earlier address cannot reach the DNS server for half a minute.
 func pinBridgeAddress(t *testing.T) {
 	t.Helper()
