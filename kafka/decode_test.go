@@ -94,7 +94,7 @@ func FuzzRequest(f *testing.F) {
 		}
 	}
 	f.Add(keyProduce, int16(9), sampleProduce(9).AppendTo(nil))
-	f.Add(keyMetadata, int16(99), []byte{}) // an unsupported version
+	f.Add(keyHeartbeat, int16(99), []byte{}) // an unsupported version
 	f.Add(int16(999), int16(0), []byte{})   // an unknown API
 	k := New(Options{Groups: (*coordinator.Coordinator)(nil), Queues: &Queues{}})
 	client, _ := net.Pipe() // the log of an unsupported request has the client's address
