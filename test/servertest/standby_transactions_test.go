@@ -284,6 +284,26 @@ func TestStandbyMakesACutAlthoughEveryCopyIsLate(t *testing.T) {
 	wantProblem(t, call(t, n, "GET /v1/topics/t/keys/k", ""), http.StatusOK, "half")
 }
 
+func TestStandbyCompactsAlthoughItCannotStoreItsFirstCopy(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, source, "t", 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"})
+	createSourceTopic(t, source, "credits", 1, nil)
+	transfer(t, source, "replaced")
+	if _, err := n.Broker.EnsureInternalTopic(t.Context(), server.TopicSpec{Name: "__transaction_state", Partitions: 3}); err != nil {
+		t.Fatal(err)
+	}
+	createMirror(t, n, standbySettings(false, source))
+	awaitMirror(t, n, "a copy of the state that fails", func(m client.Mirror) bool {
+		return slices.ContainsFunc(m.Sync, func(s client.MirrorSync) bool { return strings.Contains(s.Error, "has 3 partitions here") })
+	})
+	transfer(t, source, "latest")
+	produce(t, source, "t?key=other", "after")
+	wait.Until(t, "the compaction", func() bool {
+		return n.Node().Maintain(t.Context()) == nil && slices.Equal(values(t, n, "t", 0, ""), []string{"latest", "after"})
+	})
+}
+
 func TestStandbyWaitsForTransactionsWhosePartitionsWereCompactedAway(t *testing.T) {
 	source, n := startStandby(t)
 	configs := map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"}

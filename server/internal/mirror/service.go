@@ -105,6 +105,9 @@ type Service struct {
 	local         localCopies
 	verifications verifications
 
+	// settling keeps a call of settleLogs that has read an older cut from overwriting the limits of a later call.
+	settling sync.Mutex
+
 	mu    sync.Mutex
 	syncs map[uuid.UUID]*syncState // by mirror id; empty unless this node is the controller
 

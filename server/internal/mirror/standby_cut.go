@@ -120,6 +120,8 @@ func (s *Service) settleLogs() {
 	if s.meta.ReadOnly().Standby.Mirror == "" {
 		return
 	}
+	s.settling.Lock()
+	defer s.settling.Unlock()
 	limited := len(s.meta.Entries(spaces.StandbyCut)) > 0
 	for _, e := range s.replicas.Cache().All() {
 		if !e.Limits.Standby {

@@ -123,10 +123,6 @@ func (s *standby) copyState(ctx context.Context) error {
 	} else if s.now().Sub(c.at) < checkpointPatience*s.roundInterval() {
 		return err
 	}
-	if err != nil && s.isFirstCopy() { // It may take any time, so compaction and tiering cannot wait for it.
-		s.noCutDue = true
-		err = cmp.Or(s.forgetCut(ctx), err)
-	}
 	return s.sync(ctx, mirrorspec.SyncState, func(ctx context.Context) (synced, error) {
 		if err == nil {
 			err = s.storeTransactions(ctx, c)
@@ -139,6 +135,9 @@ func (s *standby) copyState(ctx context.Context) error {
 		}
 		if err == nil {
 			s.storedAt, s.noCutDue = c.at, !c.decided
+		} else if s.isFirstCopy() { // It may take any time, so compaction and tiering cannot wait for it.
+			s.noCutDue = true
+			err = cmp.Or(s.forgetCut(ctx), err)
 		}
 		warnings := warningsOf("jobs and group offsets are copied without waiting for these partitions, so a failover may lose what was written there", leftOut)
 		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules]), warnings: warnings}, err
