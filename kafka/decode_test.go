@@ -95,7 +95,7 @@ func FuzzRequest(f *testing.F) {
 	}
 	f.Add(keyProduce, int16(9), sampleProduce(9).AppendTo(nil))
 	f.Add(keyHeartbeat, int16(99), []byte{}) // an unsupported version
-	f.Add(int16(999), int16(0), []byte{})   // an unknown API
+	f.Add(int16(999), int16(0), []byte{})    // an unknown API
 	k := New(Options{Groups: (*coordinator.Coordinator)(nil), Queues: &Queues{}})
 	client, _ := net.Pipe() // the log of an unsupported request has the client's address
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
