@@ -180,20 +180,55 @@ func (r *Replica) stateOffset(state []byte) (int64, error) {
 // truncate truncates the log. If a snapshot received from a leader covers offsets beyond the new end, an unclean
 // election has lost committed records. The snapshot is then invalid, so the log is emptied, to be copied again.
 func (r *Replica) truncate(ctx context.Context, to int64) error {
+	r.mu.Lock()
+	mirrored := r.st.Mirrored()
+	r.mu.Unlock()
+	if mirrored {
+		return r.truncateMirrored(ctx, to)
+	}
 	if err := r.log.Truncate(ctx, to); err != nil {
 		return err
 	}
-	end := r.log.EndOffset()
-	done := r.opts.Budget.beginLoad()
-	_, state, ok, err := r.log.LoadState(end)
-	done()
-	if err != nil || !ok {
-		return err
-	}
-	if offset, err := r.stateOffset(state); err != nil || offset <= end {
+	if _, beyond, err := r.stateBeyond(r.log.EndOffset()); err != nil || !beyond {
 		return err
 	}
 	return r.log.Reset(ctx, 0)
+}
+
+// truncateMirrored removes such a snapshot instead of the records: after a forced promotion, they cannot be copied again.
+// The snapshot goes first, so that a crash cannot leave it behind.
+func (r *Replica) truncateMirrored(ctx context.Context, to int64) error {
+	if err := r.dropStatesBeyond(to); err != nil {
+		return err
+	}
+	if err := r.log.Truncate(ctx, to); err != nil {
+		return err
+	}
+	return r.dropStatesBeyond(r.log.EndOffset()) // The log ends earlier if to is inside a batch.
+}
+
+func (r *Replica) dropStatesBeyond(end int64) error {
+	for {
+		savedAt, beyond, err := r.stateBeyond(end)
+		if err != nil || !beyond {
+			return err
+		}
+		if err := r.log.DropStates(savedAt); err != nil {
+			return err
+		}
+	}
+}
+
+// stateBeyond reports whether the last snapshot that was saved up to end covers later offsets, and where it was saved.
+func (r *Replica) stateBeyond(end int64) (savedAt int64, beyond bool, _ error) {
+	done := r.opts.Budget.beginLoad()
+	savedAt, state, ok, err := r.log.LoadState(end)
+	done()
+	if err != nil || !ok {
+		return 0, false, err
+	}
+	offset, err := r.stateOffset(state)
+	return savedAt, offset > end, err
 }
 
 // truncateFollower also empties the log if the truncation has removed the last snapshot, as after an unclean

@@ -14,6 +14,7 @@ type fullLog interface {
 	localPurger
 	remover
 	emptier
+	stateDropper
 	backlogWriter
 	eraser
 	keyindex.LocalLog

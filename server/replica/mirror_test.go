@@ -7,6 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func (n *compactedNode) setMirrored(mirrored, compact bool) {
@@ -110,5 +111,39 @@ func TestMirroredGapsDoNotRestartAFollower(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A forced promotion has no source from which it could copy the records below a cut again.
+func TestCutKeepsTheRecordsBelowAReceivedSnapshot(t *testing.T) {
+	const cut = 15
+	for _, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			n1, n2 := openCompacted(t, 1), openCompacted(t, 2)
+			n1.setMirrored(true, true)
+			n2.setMirrored(true, true)
+			n1.lead(1, n2)
+			for i := range 10 {
+				n1.mirror(fmt.Sprint("k", i), []byte("v"))
+			}
+			if err := n1.r.snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			n2.copyUpTo(n1, n1.log.EndOffset())
+			if role == "leader" {
+				n2.r.CutAtEpoch(2, cut)
+				n2.r.BecomeLeader(2, 2, []int32{1, 2}, []int32{2})
+				wait.Until(t, "the cut", func() bool { return n2.r.Offsets().LogEnd <= cut })
+			} else if err := n2.r.Diverged(t.Context(), 1, partition.EpochEnd{Epoch: 1, End: cut}); err != nil {
+				t.Fatal(err)
+			}
+			if end := n2.log.EndOffset(); end != cut {
+				t.Errorf("the log ends at %d, want %d", end, cut)
+			}
+			n2.restart()
+			if n2.r.st.Ahead() {
+				t.Error("the snapshot of the removed records remains")
+			}
+		})
 	}
 }

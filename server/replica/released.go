@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/keyindex"
@@ -34,6 +35,7 @@ type (
 		Rewrites() uint64
 	}
 	emptier       interface{ Empty(context.Context) error }
+	stateDropper  interface{ DropStates(from int64) error }
 	backlogWriter interface {
 		ExpectBacklog(end int64)
 		LiveSyncTime() time.Duration
@@ -57,6 +59,7 @@ type adaptedLog struct {
 	localPurger
 	remover
 	emptier
+	stateDropper
 	backlogWriter
 	eraser
 	keyindex.LocalLog
@@ -68,7 +71,7 @@ func adaptLog(log Log) fullLog {
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[admitter](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
-		methodsOr[backlogWriter](log, f), methodsOr[eraser](log, f), methodsOr[keyindex.LocalLog](log, f),
+		methodsOr[stateDropper](log, f), methodsOr[backlogWriter](log, f), methodsOr[eraser](log, f), methodsOr[keyindex.LocalLog](log, f),
 	}
 }
 
@@ -116,6 +119,8 @@ func (f fallbackLog) Revision() plog.Revision {
 }
 
 func (f fallbackLog) Empty(ctx context.Context) error { return f.Reset(ctx, f.EndOffset()) }
+
+func (fallbackLog) DropStates(int64) error { return errors.ErrUnsupported }
 
 func (f fallbackLog) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error) {
 	batches, err := f.ReadCommitted(from, limit, maxBytes)

@@ -138,6 +138,13 @@ func (l *Log) stateName(r stateRef) fileName {
 	return fileName{id: l.id, incarnation: l.incarnation, base: r.offset, number: r.number, ext: stateExt}
 }
 
+// DropStates durably removes the snapshots that were saved at or above an offset.
+func (l *Log) DropStates(from int64) error {
+	l.stateMu.Lock()
+	defer l.stateMu.Unlock()
+	return l.wrap("drop states of", l.dropStates(from-1))
+}
+
 // dropStates durably removes the snapshots above offset. It must run before new records reuse those offsets,
 // which would make the snapshots wrong. The caller holds l.stateMu.
 func (l *Log) dropStates(offset int64) error {

@@ -126,6 +126,24 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) 
 	write(n, 1, 1, http.StatusCreated)
 }
 
+func TestForcedPromotionRewritesALogFromItsStart(t *testing.T) {
+	for _, start := range []int64{2, 3} { // The first record that is set aside has the offset 2.
+		t.Run(fmt.Sprint(start), func(t *testing.T) {
+			parallel(t)
+			source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
+			createWorkQueue(t, source)
+			settings := standbySettings(false, source)
+			settings.ReplicationFactor = 3
+			createMirror(t, c.Nodes[0], settings)
+			copyHalfOfTransactions(t, source, c.Nodes[0])
+			trimSource(t, source, "t", start)
+			wait.Until(t, "the trim at the standby", func() bool { return logStartOf(t, c.Nodes[0], "t") == start })
+			promoteStandby(t, c.Nodes[0], true)
+			wantProblem(t, call(t, c.Nodes[0], "GET /v1/topics/t/partitions/0/records?from=earliest&format=value", ""), http.StatusOK, "between\nafter\n")
+		})
+	}
+}
+
 func TestFailbackDropsTheTransactionsThatWereSetAside(t *testing.T) {
 	parallel(t)
 	old, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())

@@ -379,6 +379,10 @@
     - "storage/plog: Log.ReadAdmitted: new exported name"
     - "storage/segment: Segment.ReadAdmitted: new exported name"
 
+- reason: A standby's replica removes a snapshot that describes truncated records, and keeps the records below the truncation.
+  changes:
+    - "storage/plog: Log.DropStates: new exported name"
+
 - reason: The node gives the mirrors the list of transactions that a planned promotion waits for.
   changes:
     - "server/transactions: Front.OpenKafkaTransactions: new exported name"
