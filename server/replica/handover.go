@@ -135,6 +135,9 @@ func (r *Replica) setUnconfirmed(unconfirmed bool) {
 // saveEmptyState is the repair that replaces such a snapshot. It does not fail, so that a full disk cannot close the replica.
 func (r *Replica) saveEmptyState(context.Context) error {
 	end, empty := r.log.EndOffset(), partition.New(r.opts.Node, partition.DefaultConfig(), r.opts.Limits)
+	if r.isStandby() && r.dropStatesBeyond(end) == nil { // After a cut, every replica must derive the state from its records.
+		return nil
+	}
 	empty.ResetDerived(end)
 	if err := r.log.SaveState(end, empty.Snapshot(r.earliest()).Encode()); err != nil {
 		r.opts.Logger.Warn("partition state not saved", "topic", r.opts.Topic, "partition", r.opts.ID.Partition, "error", err)
@@ -180,11 +183,8 @@ func (r *Replica) stateOffset(state []byte) (int64, error) {
 // truncate truncates the log. If a snapshot received from a leader covers offsets beyond the new end, an unclean
 // election has lost committed records. The snapshot is then invalid, so the log is emptied, to be copied again.
 func (r *Replica) truncate(ctx context.Context, to int64) error {
-	r.mu.Lock()
-	mirrored := r.st.Mirrored()
-	r.mu.Unlock()
-	if mirrored {
-		return r.truncateMirrored(ctx, to)
+	if r.isStandby() {
+		return r.truncateStandby(ctx, to)
 	}
 	if err := r.log.Truncate(ctx, to); err != nil {
 		return err
@@ -195,9 +195,14 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 	return r.log.Reset(ctx, 0)
 }
 
-// truncateMirrored removes such a snapshot instead of the records: after a forced promotion, they cannot be copied again.
+func (r *Replica) isStandby() bool {
+	cfg := r.Config()
+	return cfg.Mirrored && cfg.ReadOnly
+}
+
+// truncateStandby removes such a snapshot instead of the records: after a forced promotion, they cannot be copied again.
 // The snapshot goes first, so that a crash cannot leave it behind.
-func (r *Replica) truncateMirrored(ctx context.Context, to int64) error {
+func (r *Replica) truncateStandby(ctx context.Context, to int64) error {
 	if err := r.dropStatesBeyond(to); err != nil {
 		return err
 	}

@@ -116,33 +116,48 @@ func TestMirroredGapsDoNotRestartAFollower(t *testing.T) {
 
 // A forced promotion has no source from which it could copy the records below a cut again.
 func TestCutKeepsTheRecordsBelowAReceivedSnapshot(t *testing.T) {
-	const cut = 15
-	for _, role := range []string{"leader", "follower"} {
+	const cut = 16
+	for _, role := range []string{"leader", "follower", "lagging follower"} {
 		t.Run(role, func(t *testing.T) {
 			n1, n2 := openCompacted(t, 1), openCompacted(t, 2)
-			n1.setMirrored(true, true)
-			n2.setMirrored(true, true)
+			cfg := n1.r.Config()
+			cfg.Mirrored, cfg.ReadOnly, cfg.Compact = true, true, true
+			n1.r.SetConfig(cfg)
+			n2.r.SetConfig(cfg)
 			n1.lead(1, n2)
+			fence := record.FenceControl("mine", 1e12)
+			record.Place(fence, 0, -1)
+			n1.committed(n1.r.BeginMirror(1, fence))
 			for i := range 10 {
 				n1.mirror(fmt.Sprint("k", i), []byte("v"))
 			}
-			if err := n1.r.snapshot(t.Context()); err != nil {
-				t.Fatal(err)
+			n1.must(n1.r.snapshot(t.Context()))
+			copied := n1.log.EndOffset()
+			if role == "lagging follower" {
+				copied = 4
 			}
-			n2.copyUpTo(n1, n1.log.EndOffset())
-			if role == "leader" {
+			n2.copyUpTo(n1, copied)
+			want := int64(cut)
+			switch role {
+			case "leader":
 				n2.r.CutAtEpoch(2, cut)
 				n2.r.BecomeLeader(2, 2, []int32{1, 2}, []int32{2})
 				wait.Until(t, "the cut", func() bool { return n2.r.Offsets().LogEnd <= cut })
-			} else if err := n2.r.Diverged(t.Context(), 1, partition.EpochEnd{Epoch: 1, End: cut}); err != nil {
-				t.Fatal(err)
+			case "follower":
+				n2.must(n2.r.Diverged(t.Context(), 1, partition.EpochEnd{Epoch: 1, End: cut}))
+			default: // It learns of the cut from the epoch of its next batch.
+				batch := mirroredBatch(n2.log.EndOffset(), "next", nil)
+				record.Place(batch, n2.log.EndOffset(), 2)
+				want = n2.log.EndOffset() + 3
+				n2.r.BecomeFollower(2, 1)
+				n2.must(n2.r.Follow(t.Context(), 2, partition.FetchAnswer{}, batch))
 			}
-			if end := n2.log.EndOffset(); end != cut {
-				t.Errorf("the log ends at %d, want %d", end, cut)
+			if end := n2.log.EndOffset(); end != want {
+				t.Errorf("the log ends at %d, want %d", end, want)
 			}
 			n2.restart()
-			if n2.r.st.Ahead() {
-				t.Error("the snapshot of the removed records remains")
+			if token, _ := n2.r.st.Fence(); token != "mine" || n2.r.st.Ahead() {
+				t.Errorf("the fence is %q, and the state ends at %d", token, n2.r.st.End())
 			}
 		})
 	}
