@@ -103,16 +103,17 @@ func TestForcedPromotionKeepsTransactionsWhole(t *testing.T) {
 	readFromCursor(t, n, cursor, "between after half")
 }
 
+func writeFenced(t *testing.T, to *Node, epoch, sequence, status int) {
+	t.Helper()
+	call(t, to, "POST /v1/topics/t/records?partition=0&fence=w", fmt.Sprint(sequence),
+		"Producer-Id: p", fmt.Sprint("Producer-Epoch: ", epoch), fmt.Sprint("Producer-Seq: ", sequence)).want(t, status)
+}
+
 func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) {
 	old, n := startStandby(t)
 	createSourceTopic(t, old, "credits", 1, nil)
-	write := func(to *Node, epoch, sequence, status int) {
-		t.Helper()
-		call(t, to, "POST /v1/topics/t/records?partition=0&fence=w", fmt.Sprint(sequence),
-			"Producer-Id: p", fmt.Sprint("Producer-Epoch: ", epoch), fmt.Sprint("Producer-Seq: ", sequence)).want(t, status)
-	}
 	call(t, old, "PUT /v1/topics/t/partitions/0/fence", `{"token":"w"}`, jsonType).want(t, http.StatusNoContent)
-	write(old, 1, 0, http.StatusCreated)
+	writeFenced(t, old, 1, 0, http.StatusCreated)
 	awaitStandby(t, n)
 	trimSource(t, old, "t", 2)
 	openKafkaTransaction(t, old, "credits", "open")
@@ -121,9 +122,9 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) 
 	wait.Until(t, "the trim at the standby", func() bool { return logStartOf(t, n, "t") == 2 })
 	wantWarning(t, promoteStandby(t, n, true).Warnings, "t/0 has 1 from offset 2")
 	n.Restart()
-	write(n, 0, 0, http.StatusForbidden)
-	write(n, 1, 2, http.StatusConflict)
-	write(n, 1, 1, http.StatusCreated)
+	writeFenced(t, n, 0, 0, http.StatusForbidden)
+	writeFenced(t, n, 1, 2, http.StatusConflict)
+	writeFenced(t, n, 1, 1, http.StatusCreated)
 }
 
 func TestForcedPromotionRewritesALogFromItsStart(t *testing.T) {
@@ -344,16 +345,41 @@ func TestStandbyWaitsForTransactionsWhosePartitionsWereCompactedAway(t *testing.
 	wantValues(t, n, "t", "whole")
 }
 
-func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {
+func startTieredStandby(t *testing.T) (source, n *Node) {
+	t.Helper()
 	parallel(t)
 	start := func() *Node {
 		quick := func(o *options) { o.tuning.MirrorInterval = 100 * time.Millisecond } // withTiering replaces the tuning.
 		return Start(t, slices.Concat([]Option{withMirrors(t), NoSync()}, withTiering(s3test.Start(t)), []Option{quick})...)
 	}
-	source, n := start(), start()
-	createSourceTopic(t, source, "t", 1, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "0"})
+	source, n = start(), start()
+	createSourceTopic(t, source, "t", 1, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "0", "segment.bytes": "65536"})
 	createSourceTopic(t, source, "credits", 1, nil)
 	createMirror(t, n, standbySettings(false, source))
+	return source, n
+}
+
+func TestForcedPromotionKeepsTheFenceAndProducersOfTieredRecords(t *testing.T) {
+	old, n := startTieredStandby(t)
+	call(t, old, "PUT /v1/topics/t/partitions/0/fence", `{"token":"w"}`, jsonType).want(t, http.StatusNoContent)
+	writeFenced(t, old, 1, 0, http.StatusCreated)
+	fillTiered(t, old, "t", 0, 10)
+	awaitStandby(t, n)
+	awaitEviction(t, n, "t")
+	openKafkaTransaction(t, old, "credits", "open")
+	for i := range 2 { // A log keeps two snapshots, and a node saves one when it stops.
+		transfer(t, old, fmt.Sprint("half", i))
+		awaitCopied(t, old, n, "t")
+		n.Restart()
+	}
+	wantWarning(t, promoteStandby(t, n, true).Warnings, "t/0 has 2 from offset 12")
+	writeFenced(t, n, 0, 0, http.StatusForbidden)
+	writeFenced(t, n, 1, 2, http.StatusConflict)
+	writeFenced(t, n, 1, 1, http.StatusCreated)
+}
+
+func TestStandbyDoesNotTierAHalfTransaction(t *testing.T) {
+	source, n := startTieredStandby(t)
 	transfer(t, source, "whole")
 	awaitStandby(t, n)
 	awaitTiered(t, n, "t", "the upload of the whole transaction", func(v tieredView) bool { return v.RemoteEnd == 2 })

@@ -80,7 +80,7 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		return response{Purged: s.localPurged()}, nil
 	}
 	if req.Token != nil {
-		res.Token, err = s.feed.Token(*req.Token)
+		res.Token, err = s.feed.Token(*req.Token, true)
 		return res, err
 	}
 	if req.Log != nil {

@@ -101,6 +101,15 @@ func firstFloors(stable, copied feed.Ends) feed.Ends {
 	return floors
 }
 
+// abandonCut lets compaction and tiering continue without a cut.
+func (s *standby) abandonCut(ctx context.Context) error {
+	if m, err := s.confirm(ctx); err != nil || m.Promoted { // The entries may be the plan of a later controller's promotion.
+		return err
+	}
+	s.noCutDue = true
+	return s.forgetCut(ctx)
+}
+
 // forgetCut precedes a change after which the cut does not describe the logs.
 func (s *standby) forgetCut(ctx context.Context) error {
 	s.nextFloors = nil
@@ -272,7 +281,8 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 		if err := cmp.Or(s.saveTail(ctx, e, aside, r.End), s.saveTail(ctx, e, kept, r.End)); err != nil {
 			return err
 		}
-		r.End, err = s.saveToken(ctx, e, kept.Partition, r.Start)
+		remote, _ := e.Partitions[r.Number].Remote()
+		r.End, err = s.saveToken(ctx, e, kept.Partition, max(r.Start, remote.End()))
 		value, _ := json.Marshal(r) // None of its types can fail.
 		changes[i] = meta.EntryChange{Key: fmt.Sprint(rewritePrefix, m.Topics[r.Topic].LocalID, "/", r.Number), Value: value}
 		return err
@@ -298,8 +308,8 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 	return s.meta.SetEntries(ctx, spaces.StandbyCut, append(changes, meta.EntryChange{Key: cutValidKey}))
 }
 
-// saveToken appends the fence token and the producers of a partition's deleted records to its kept tail, and returns the
-// end of that tail. Only snapshots have them, and the truncation may remove all snapshots.
+// saveToken appends the fence token and the producers of a partition's deleted or tiered records to its kept tail, and
+// returns the end of that tail. Only snapshots have them, and the truncation may remove all snapshots.
 func (s *standby) saveToken(ctx context.Context, e *hosted.TopicEntry, kept source.Partition, start int64) (int64, error) {
 	end, err := s.callLeader(ctx, logRequest{Partition: kept, Op: opEnd})
 	if err != nil || start == 0 {

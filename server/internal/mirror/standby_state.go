@@ -136,8 +136,7 @@ func (s *standby) copyState(ctx context.Context) error {
 		if err == nil {
 			s.storedAt, s.noCutDue = c.at, !c.decided
 		} else if s.isFirstCopy() { // It may take any time, so compaction and tiering cannot wait for it.
-			s.noCutDue = true
-			err = cmp.Or(s.forgetCut(ctx), err)
+			err = cmp.Or(s.abandonCut(ctx), err)
 		}
 		warnings := warningsOf("jobs and group offsets are copied without waiting for these partitions, so a failover may lose what was written there", leftOut)
 		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules]), warnings: warnings}, err

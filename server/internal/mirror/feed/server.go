@@ -118,7 +118,7 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 		res.Retained, err = s.retained(ctx, req.Retained)
 	}
 	for _, id := range req.Tokens {
-		token, err := s.Token(id)
+		token, err := s.Token(id, false)
 		if err != nil {
 			token = Token{Error: err.Error()}
 		}
@@ -127,8 +127,8 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	return err
 }
 
-// Token describes a partition that this node leads.
-func (s *Server) Token(id LogID) (Token, error) {
+// Token describes a partition that this node leads. With tiered, records in the object store count as deleted.
+func (s *Server) Token(id LogID, tiered bool) (Token, error) {
 	e := s.Cache.TopicByID(server.TopicID(id.Topic))
 	if e == nil || id.Partition < 0 || id.Partition >= e.Topic.Partitions {
 		return Token{}, server.ErrUnknownTopic
@@ -139,7 +139,11 @@ func (s *Server) Token(id LogID) (Token, error) {
 	}
 	value, offset, errFence := log.Fence()
 	producers, err := log.ActiveProducers()
-	return Token{Value: []byte(value), Offset: offset, Producers: deletedBatches(producers, log.Offsets().LogStart)}, cmp.Or(errFence, err)
+	start := log.Offsets().LogStart
+	if remote, _ := e.Partitions[id.Partition].Remote(); tiered {
+		start = max(start, remote.End())
+	}
+	return Token{Value: []byte(value), Offset: offset, Producers: deletedBatches(producers, start)}, cmp.Or(errFence, err)
 }
 
 // deletedBatches omits transactional producers, which a standby does not continue.
