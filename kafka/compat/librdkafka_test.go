@@ -2,6 +2,7 @@ package compat
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -100,7 +101,7 @@ func librdkafka(t *testing.T) string {
 	need(t, "npm", "npm (Debian's package of that name)")
 	need(t, "make", "make and a C++ compiler (make, g++)")
 	need(t, "g++", "a C++ compiler (g++)")
-	dir := workDir(t, filepath.Base(librdkafkaPackage)+"-patched")
+	dir := workDir(t, filepath.Base(librdkafkaPackage)+"-patched-2")
 	source := filepath.Join(dir, "package", "deps", "librdkafka")
 	tests := filepath.Join(source, "tests")
 	if _, err := os.Stat(filepath.Join(tests, "test-runner")); err == nil {
@@ -111,11 +112,28 @@ func librdkafka(t *testing.T) string {
 	command{dir: dir}.must(t, "tar", "xzf", archive)
 	subscribeLast(t, filepath.Join(tests, "0040-io_event.c"))
 	subscribeLast(t, filepath.Join(tests, "0083-cb_event.c"))
+	awaitRepeatedInit(t, filepath.Join(tests, "0103-transactions.c"))
 	build := command{dir: source, limit: 10 * time.Minute}
 	build.must(t, "./configure", "--disable-curl", "--disable-sasl", "--disable-optimization", "--disable-debug-symbols")
 	build.must(t, "make", "-j2", "libs")
 	build.must(t, "make", "-j2", "-C", "tests", "build")
 	return tests
+}
+
+// awaitRepeatedInit gives the client's own thread more than a millisecond to reject a call. No broker is involved.
+func awaitRepeatedInit(t *testing.T, file string) {
+	t.Helper()
+	const call = "error = rd_kafka_init_transactions(p, %d);\n" +
+		"        TEST_ASSERT(error, \"Expected init_transactions() to fail\");\n" +
+		"        TEST_ASSERT(rd_kafka_error_code(error) == RD_KAFKA_RESP_ERR__STATE"
+	source, err := os.ReadFile(file)
+	patched := strings.ReplaceAll(string(source), fmt.Sprintf(call, 1), fmt.Sprintf(call, 5000))
+	if err != nil || patched == string(source) {
+		t.Fatalf("%s cannot be patched: %v", file, err)
+	}
+	if err := os.WriteFile(file, []byte(patched), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // subscribeLast removes a race from a test that subscribes before it enables its notifications. An assignment
