@@ -189,7 +189,8 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 	if err := r.log.Truncate(ctx, to); err != nil {
 		return err
 	}
-	if _, beyond, err := r.stateBeyond(r.log.EndOffset()); err != nil || !beyond {
+	end := r.log.EndOffset()
+	if _, offset, err := r.lastState(end); err != nil || offset <= end {
 		return err
 	}
 	return r.log.Reset(ctx, 0)
@@ -214,8 +215,8 @@ func (r *Replica) truncateStandby(ctx context.Context, to int64) error {
 
 func (r *Replica) dropStatesBeyond(end int64) error {
 	for {
-		savedAt, beyond, err := r.stateBeyond(end)
-		if err != nil || !beyond {
+		savedAt, offset, err := r.lastState(end)
+		if err != nil || offset <= end {
 			return err
 		}
 		if err := r.log.DropStates(savedAt); err != nil {
@@ -224,16 +225,17 @@ func (r *Replica) dropStatesBeyond(end int64) error {
 	}
 }
 
-// stateBeyond reports whether the last snapshot that was saved up to end covers later offsets, and where it was saved.
-func (r *Replica) stateBeyond(end int64) (savedAt int64, beyond bool, _ error) {
+// lastState finds the last snapshot that was saved up to end. It returns where that was saved, and the offset that it
+// describes, which is higher if a leader has sent it. Both are 0 without a snapshot.
+func (r *Replica) lastState(end int64) (savedAt, offset int64, _ error) {
 	done := r.opts.Budget.beginLoad()
 	savedAt, state, ok, err := r.log.LoadState(end)
 	done()
 	if err != nil || !ok {
-		return 0, false, err
+		return 0, 0, err
 	}
-	offset, err := r.stateOffset(state)
-	return savedAt, offset > end, err
+	offset, err = r.stateOffset(state)
+	return savedAt, offset, err
 }
 
 // truncateFollower also empties the log if the truncation has removed the last snapshot, as after an unclean

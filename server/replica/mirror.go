@@ -71,6 +71,23 @@ func (r *Replica) CutAtEpoch(epoch int32, from int64) {
 	r.cut = &partition.EpochEnd{Epoch: epoch, End: from}
 }
 
+// KeepsStateAfterCut reports whether the producers, idempotency keys and fence could still be derived after a truncation
+// at an offset. What deleted records have set is only in snapshots. The result holds while the log does not change.
+func (r *Replica) KeepsStateAfterCut(ctx context.Context, to int64) (bool, error) {
+	r.mu.Lock()
+	hasState := r.st.HasDerived() || r.st.Ahead()
+	r.mu.Unlock()
+	start := r.log.StartOffset()
+	if start == 0 || !hasState {
+		return true, nil
+	}
+	if err := r.SaveSnapshot(ctx); err != nil { // Otherwise, the next snapshot could displace the snapshot that is found here.
+		return false, err
+	}
+	_, offset, err := r.lastState(to)
+	return start <= offset && offset <= to, err
+}
+
 // cutBeforeLeading applies l after the truncation. The caller holds mu.
 func (r *Replica) cutBeforeLeading(l partition.Leadership) wakeups {
 	to := r.cut.End

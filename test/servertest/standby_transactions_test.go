@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -127,6 +128,30 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) 
 	writeFenced(t, n, 1, 1, http.StatusCreated)
 }
 
+func TestFailbackKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) {
+	parallel(t)
+	snapshotOften := func(o *options) { o.tuning.Broker.SnapshotBytes = 1 }
+	old, n := Start(t, withMirrors(t), NoSync(), snapshotOften), Start(t, withMirrors(t), NoSync())
+	createSourceTopic(t, old, "t", 1, nil)
+	call(t, old, "PUT /v1/topics/t/partitions/0/fence", `{"token":"w"}`, jsonType).want(t, http.StatusNoContent)
+	writeFenced(t, old, 1, 0, http.StatusCreated)
+	produce(t, old, "t?partition=0&fence=w", "copied")
+	trimSource(t, old, "t", 2)
+	createMirror(t, n, standbySettings(false, old))
+	pauseStandby(t, n)
+	for range 3 { // A log keeps two snapshots.
+		produce(t, old, "t?partition=0&fence=w", "lost")
+		old.Restart()
+	}
+	promoteStandby(t, n, true)
+	createMirror(t, old, standbySettings(true, n))
+	awaitStandby(t, old)
+	promoteStandby(t, old, false)
+	writeFenced(t, old, 0, 0, http.StatusForbidden)
+	writeFenced(t, old, 1, 2, http.StatusConflict)
+	writeFenced(t, old, 1, 1, http.StatusCreated)
+}
+
 func TestForcedPromotionRewritesALogFromItsStart(t *testing.T) {
 	for _, start := range []int64{2, 3} { // The first record that is set aside has the offset 2.
 		t.Run(fmt.Sprint(start), func(t *testing.T) {
@@ -191,6 +216,58 @@ func TestForcedPromotionSurvivesCrashesWhileItSetsAside(t *testing.T) {
 			wantWholeTransactions(t, n)
 		})
 	}
+}
+
+// onLog calls a function for each log line that has a text.
+type onLog struct {
+	text string
+	do   func()
+}
+
+func (o onLog) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), o.text) {
+		o.do()
+	}
+	return len(line), nil
+}
+
+func TestForcedPromotionReportsWhatItLosesWhileItSetsAside(t *testing.T) {
+	parallel(t)
+	var n *Node
+	old := Start(t, withMirrors(t), NoSync())
+	n = Start(t, withMirrors(t), WithFS(vfs.NewMem()), WithLog(onLog{"may be incomplete are in topic", func() { n.StallSyncs() }}))
+	createWorkQueue(t, old)
+	createSourceTopic(t, old, "credits", 1, nil)
+	createMirror(t, n, standbySettings(false, old))
+	produceValues(t, old, "t", "kept")
+	awaitStandby(t, n)
+	restore := n.SaveDisk()
+	produceValues(t, old, "t", "lost")
+	awaitStandby(t, n)
+	open := openKafkaTransaction(t, old, "credits", "open")
+	transfer(t, old, "half")
+	produceValues(t, old, "t", "after")
+	awaitCopied(t, old, n, "t")
+
+	beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+	wait.Until(t, "the truncation", func() bool {
+		p, err := n.Broker.PartitionState("t", 0)
+		return err == nil && p.LeaderEpoch > 0
+	})
+	n.Kill()
+	restore()
+	n.start()
+	wantWarning(t, awaitPromotion(t, n, "complete").Warnings, "became shorter during the promotion")
+	wantValues(t, n, "t", "kept")
+
+	if err := open.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	createMirror(t, old, standbySettings(true, n))
+	if got := setAside(t, old, awaitStandby(t, old), "t"); got != "lost half after" {
+		t.Errorf("%q is set aside", got)
+	}
+	wantVerified(t, old)
 }
 
 func TestReplicaThatMissedAForcedPromotionDropsHalfTransactions(t *testing.T) {

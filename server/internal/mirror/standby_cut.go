@@ -170,6 +170,11 @@ type rewrite struct {
 	excluded txncut.Excluded
 }
 
+func (r *rewrite) entry(m *mirrors.Mirror) meta.EntryChange {
+	value, _ := json.Marshal(r) // None of its types can fail.
+	return meta.EntryChange{Key: fmt.Sprint(rewritePrefix, m.Topics[r.Topic].LocalID, "/", r.Number), Value: value}
+}
+
 // planRewrites returns the partitions that have records of excluded transactions, in order.
 func (s *Service) planRewrites(ctx context.Context, m *mirrors.Mirror) (plan []rewrite, _ error) {
 	var topics []*hosted.TopicEntry
@@ -278,13 +283,13 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 		aside := logRequest{Partition: source.Partition{Topic: asideName(r.Topic, at), Number: r.Number}, From: r.Topic, Offset: r.From, Only: r.excluded}
 		kept := logRequest{Partition: source.Partition{Topic: keptName(r.Topic, m), Number: r.Number}, From: r.Topic, Offset: r.From, Except: r.excluded, Producers: true}
 		e := s.localTopic(m.Topics[r.Topic])
-		if err := cmp.Or(s.saveTail(ctx, e, aside, r.End), s.saveTail(ctx, e, kept, r.End)); err != nil {
+		// The kept tail is not trimmed, because followLoss may lower r.From.
+		if err := cmp.Or(s.saveTail(ctx, e, aside, r.End, r.From), s.saveTail(ctx, e, kept, r.End, 0)); err != nil {
 			return err
 		}
 		remote, _ := e.Partitions[r.Number].Remote()
 		r.End, err = s.saveToken(ctx, e, kept.Partition, max(r.Start, remote.End()))
-		value, _ := json.Marshal(r) // None of its types can fail.
-		changes[i] = meta.EntryChange{Key: fmt.Sprint(rewritePrefix, m.Topics[r.Topic].LocalID, "/", r.Number), Value: value}
+		changes[i] = r.entry(m)
 		return err
 	})
 	for _, topic := range slices.CompactFunc(moved, func(a, b rewrite) bool { return a.Topic == b.Topic }) {
@@ -295,17 +300,45 @@ func (s *standby) saveRewrites(ctx context.Context, m *mirrors.Mirror) error {
 	if err != nil {
 		return fmt.Errorf("set incomplete transactions aside: %w", err)
 	}
-	err = s.update(ctx, func(m *mirrors.Mirror) error {
-		p, added := &m.Promotion, fitted(rewriteWarnings(plan, asideName("", at)), maxListBytes/2)
-		if len(added) > 0 && !slices.Contains(p.Warnings, added[0]) {
-			p.Warnings = slices.Concat(added, p.Warnings)
-		}
-		return nil
-	})
-	if err != nil {
+	if err := s.warn(ctx, fitted(rewriteWarnings(plan, asideName("", at)), maxListBytes/2)...); err != nil {
 		return err
 	}
 	return s.meta.SetEntries(ctx, spaces.StandbyCut, append(changes, meta.EntryChange{Key: cutValidKey}))
+}
+
+// warn adds lines to the report of the promotion, unless an earlier attempt has added them.
+func (s *standby) warn(ctx context.Context, lines ...string) error {
+	return s.update(ctx, func(m *mirrors.Mirror) error {
+		if p := &m.Promotion; len(lines) > 0 && !slices.Contains(p.Warnings, lines[0]) {
+			p.Warnings = slices.Concat(lines, p.Warnings)
+		}
+		return nil
+	})
+}
+
+const lossWarning = "a partition or its temporary copy became shorter during the promotion, as after an unclean election; " +
+	"the log of the controller names the records that may be missing"
+
+// followLoss adapts a rewrite to logs that have lost records since it was planned. Otherwise, a failback would count
+// lost records as shared, and the promotion would wait forever for the rest of the kept tail.
+func (s *standby) followLoss(ctx context.Context, m *mirrors.Mirror, r *rewrite) error {
+	truncated, err := s.o.Broker.Offsets(ctx, r.Topic, r.Number)
+	kept, errKept := s.o.Broker.Offsets(ctx, keptName(r.Topic, m), r.Number)
+	if err := cmp.Or(err, errKept); err != nil {
+		return err
+	}
+	from := min(r.From, max(truncated.LogEnd, r.Start))
+	end := min(r.End, max(kept.LogEnd, from))
+	if from == r.From && end == r.End {
+		return nil
+	}
+	s.o.Logger.Warn("a partition may have lost records during a forced promotion", "topic", r.Topic, "partition", r.Number,
+		"before_tail", fmt.Sprintf("[%d, %d)", from, r.From), "in_tail", fmt.Sprintf("[%d, %d)", max(end, r.From), r.End))
+	if err := s.warn(ctx, lossWarning); err != nil {
+		return err
+	}
+	r.From, r.End = from, end
+	return s.meta.SetEntries(ctx, spaces.StandbyCut, []meta.EntryChange{r.entry(m)})
 }
 
 // saveToken appends the fence token and the producers of a partition's deleted or tiered records to its kept tail, and
@@ -354,7 +387,10 @@ func (s *standby) removeIncomplete(ctx context.Context, m *mirrors.Mirror) ([]re
 		return nil, err
 	}
 	err = forEach(len(plan), func(i int) error {
-		r := plan[i]
+		r := &plan[i]
+		if err := s.followLoss(ctx, m, r); err != nil {
+			return err
+		}
 		return s.copyTail(ctx, logRequest{Partition: r.Partition, From: keptName(r.Topic, m), Offset: r.From, Producers: true}, r.End, r.Start)
 	})
 	if err != nil {

@@ -32,8 +32,11 @@ const (
 	opCut         = "cut"         // truncates the log at Offset when Epoch begins
 	opExpectCut   = "expect-cut"  // tells any replica of an opCut
 	opCompactable = "compactable" // returns plog.Log.CompactableEnd instead of the end
+	opCheckState  = "check-state" // returns stateLost instead of the end if an opCut at Offset would remove a needed snapshot
 	opEnd         = "end"         // only returns the end of this node's replica
 )
+
+const stateLost = -1
 
 // logRequest is what the controller of a standby asks of a replica.
 type logRequest struct {
@@ -86,6 +89,10 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 		_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), log.ID(), req.Offset)
 	case opCompactable:
 		return s.replicas.CompactableEnd(log.ID()), nil
+	case opCheckState:
+		if keeps, err := log.KeepsStateAfterCut(ctx, req.Offset); err != nil || !keeps {
+			return stateLost, err
+		}
 	case opExpectCut:
 		p.ExpectCut(partition.EpochEnd{Epoch: req.Epoch, End: req.Offset})
 	case opCut:

@@ -58,7 +58,7 @@ func (s *standby) setAside(ctx context.Context, e *hosted.TopicEntry, forks map[
 		if hasRecords {
 			saved = true
 			req := logRequest{Partition: source.Partition{Topic: name, Number: p}, From: e.Topic.Name, Offset: max(fork, o.LogStart)}
-			if err := s.saveTail(ctx, e, req, o.LogEnd); err != nil {
+			if err := s.saveTail(ctx, e, req, o.LogEnd, req.Offset); err != nil {
 				return nil, fmt.Errorf("set the uncopied records of %s/%d aside: %w", e.Topic.Name, p, err)
 			}
 		}
@@ -100,7 +100,17 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 	}
 	// The tail may have made compaction or a purge remove older records, and objects cannot be truncated. Such a log is copied again.
 	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || compactable > fork || erases || remote.End() > cut {
-		cut = 0
+		return 0, hasRecords, err
+	}
+	// So is a log that would forget the fence token and the producers of its deleted records.
+	for _, node := range e.Partitions[p].State().Replicas {
+		var end int64
+		if err == nil {
+			end, err = s.callReplica(ctx, node, logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opCheckState, Offset: cut})
+		}
+		if end == stateLost {
+			return 0, hasRecords, err
+		}
 	}
 	return cut, hasRecords, err
 }
@@ -160,12 +170,12 @@ func (s *standby) note(ctx context.Context, text string) error {
 	})
 }
 
-// saveTail copies the records of a topic from req.Offset on to a set-aside topic.
-func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, req logRequest, end int64) error {
+// saveTail copies the records of a topic from req.Offset on to a set-aside topic, which it trims to start.
+func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, req logRequest, end, start int64) error {
 	if err := s.ensureAside(ctx, req.Topic, e.Topic.Partitions); err != nil {
 		return err
 	}
-	return s.copyTail(ctx, req, end, req.Offset)
+	return s.copyTail(ctx, req, end, start)
 }
 
 // copyTail repeats an opSave until its log has reached end, and then trims that log to start.

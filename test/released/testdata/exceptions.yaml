@@ -383,6 +383,10 @@
   changes:
     - "storage/plog: Log.DropStates: new exported name"
 
+- reason: An adoption copies a partition again if its truncation would remove the state of deleted records.
+  changes:
+    - "server/replica: Replica.KeepsStateAfterCut: new exported name"
+
 - reason: The node gives the mirrors the list of transactions that a planned promotion waits for.
   changes:
     - "server/transactions: Front.OpenKafkaTransactions: new exported name"
