@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -270,6 +272,31 @@ func TestForcedPromotionReportsWhatItLosesWhileItSetsAside(t *testing.T) {
 	wantVerified(t, old)
 }
 
+func TestForcedPromotionEndsAfterALossInItsLastStep(t *testing.T) {
+	parallel(t)
+	var failed atomic.Bool
+	disk := vfs.NewFault(QuickFS())
+	old, n := Start(t, withMirrors(t), NoSync()), Start(t, withMirrors(t), WithFS(vfs.NewMem()), WithMetadataFS(disk), WithFatal(func(error) { failed.Store(true) }))
+	createWorkQueue(t, old)
+	createMirror(t, n, standbySettings(false, old))
+	produceValues(t, old, "t", "kept")
+	awaitStandby(t, n)
+	restore := n.SaveDisk()
+	copyHalfOfTransactions(t, old, n)
+
+	log, _, _ := n.Broker.Internals()
+	rule := disk.Add(vfs.Rule{Op: vfs.OpSync, Err: syscall.EIO, If: func() bool { return len(log.Entries("takeovers")) > 0 }})
+	beginPromotion(t, n, client.MirrorPromoteOptions{Force: true})
+	wait.Until(t, "the failure of the metadata disk", failed.Load)
+	n.Kill()
+	rule.Remove()
+	restore()
+	n.start()
+	awaitPromotion(t, n, "complete")
+	produceValues(t, n, "t", "new")
+	wantValues(t, n, "t", "kept", "new")
+}
+
 func TestReplicaThatMissedAForcedPromotionDropsHalfTransactions(t *testing.T) {
 	parallel(t)
 	source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
@@ -444,7 +471,7 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfTieredRecords(t *testing.T) {
 	awaitStandby(t, n)
 	awaitEviction(t, n, "t")
 	openKafkaTransaction(t, old, "credits", "open")
-	for i := range 2 { // A log keeps two snapshots, and a node saves one when it stops.
+	for i := range 2 { // A log keeps two snapshots.
 		transfer(t, old, fmt.Sprint("half", i))
 		awaitCopied(t, old, n, "t")
 		n.Restart()

@@ -369,7 +369,7 @@ func (s *standby) removeIncomplete(ctx context.Context, m *mirrors.Mirror) ([]re
 	if err != nil || len(plan) == 0 {
 		return nil, err
 	}
-	if s.localTopic(m.Topics[plan[0].Topic]).Limits.Takeovers.Has(m.Standby.Takeover) { // An earlier attempt has closed the logs.
+	if s.hasTakeover(m, plan[0].Topic) { // An earlier attempt has closed the logs.
 		return plan, nil
 	}
 	cuts := map[string]map[int32]int64{}

@@ -109,12 +109,17 @@ func (s *standby) finishLogs(ctx context.Context, m *mirrors.Mirror) (ends map[s
 	}
 	for _, r := range rewrites {
 		offsets := ends[server.TopicID(m.Topics[r.Topic].LocalID)]
-		if offsets[r.Number] != r.End {
+		// Once the takeover is stored, the rewrite cannot be repeated, and a loss is like any loss after the promotion.
+		if offsets[r.Number] != r.End && !s.hasTakeover(m, r.Topic) {
 			return nil, 0, fmt.Errorf("%s has changed while its incomplete transactions were removed", r.Partition)
 		}
-		offsets[r.Number] = r.From
+		offsets[r.Number] = min(offsets[r.Number], r.From)
 	}
 	return ends, m.Standby.Epoch, nil
+}
+
+func (s *standby) hasTakeover(m *mirrors.Mirror, topic string) bool {
+	return s.localTopic(m.Topics[topic]).Limits.Takeovers.Has(m.Standby.Takeover)
 }
 
 // closeLogs returns the final ends of the copies. No copier can append in the new epoch.

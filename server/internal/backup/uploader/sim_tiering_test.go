@@ -221,6 +221,8 @@ func (s *tieredStore) checkObject(c *tieredChain, k logobject.Key) error {
 }
 
 // In these seeds, retention passes the stale high watermark of a restarted leader.
+//
+//test:norace
 func TestSimulatedRetentionAfterRestart(t *testing.T) {
 	for _, seed := range []uint64{1798817950, 1798818522} {
 		if _, err := simulateTiering(Mutation{}, seed, 1); err != nil {

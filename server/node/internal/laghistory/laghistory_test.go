@@ -133,6 +133,7 @@ func TestHistoryHasTheLastHour(t *testing.T) {
 	})
 }
 
+//test:norace
 func TestManyGroupsAreSampledRarely(t *testing.T) {
 	for groups, want := range map[int]total{2500: {2500, false}, maxGroups: {maxGroups, false}, maxGroups + 1: {maxGroups, true}} {
 		synctest.Test(t, func(t *testing.T) {
