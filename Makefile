@@ -41,14 +41,16 @@ sources_with = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE --include='$(1)'
 # marked returns a pattern for the tests in the packages $(2) that have the marker $(1).
 marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
 
-# Packages that only "make test-long" tests completely, and packages with targets of their own.
+# Packages that only "make test-long" tests completely, and packages with targets of their own. Most tests of LONG_ONLY and
+# LISTENERS start nodes. "make test-long" runs the full forms in LONG_ONLY, and the short forms in LISTENERS.
 MODEL      := ./test/servertest/internal/model
-LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance $(MODEL)
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance ./test/coordinator ./test/transactions ./server/internal/mirror/aclsync ./server/internal/mirror/nodetest ./server/internal/mirror/schemasync ./server/internal/route $(MODEL)
+LISTENERS  := ./api ./kafka
 OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./test/durablestreams ./test/powerloss ./kafka/compat
 
 # The longest packages start first.
-TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./test/transactions ./storage/kv \
-	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) $(OWN_TARGET:.%=%)), \
+TESTED = ./raft ./storage/plog ./server/http1 ./storage/kv \
+	$(filter-out $(addprefix %/chronik,$(LONG_ONLY:.%=%) $(LISTENERS:.%=%) $(OWN_TARGET:.%=%)), \
 	$(shell go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
@@ -68,20 +70,22 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
-QUICK = $(call marked,quick,./test/servertest ./server/chronik)
+QUICK          = $(call marked,quick,./test/servertest ./server/chronik)
+QUICK_LISTENER = $(call marked,quick,$(LISTENERS))
 
-# Without the first command, the other two would both compile what they share.
+# Without the first command, the others would each compile what they share.
 test: ## run unit tests, and a few cluster scenarios of every feature (needs only Go)
 	@$(TOOLGC) go build ./test/servertest
-	@$(TEST) -run $(QUICK) ./test/servertest ./server/chronik & \
+	@($(TEST) -run $(QUICK) ./test/servertest ./server/chronik && $(TEST) $(WAITING) -run $(QUICK_LISTENER) $(LISTENERS)) & \
 	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
 MARKED_LONG = $(call sources_with,*_test.go,^//test:long)
 
 # The model runs alone: its six nodes drop a follower after 700 ms, which they miss on a share of one processor.
-test-long: ## test what "make test" leaves out: most cluster scenarios, the command line and the Go clients
-	@export CHRONIK_TEST_LONG=1; $(TEST) -p 1 -run $(call marked,long,$(MARKED_LONG)) $(MARKED_LONG) & \
-	$(TEST) $(WAITING) -skip $(QUICK) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
+test-long: ## test what "make test" leaves out: most tests that start nodes, the command line and the Go clients
+	@($(TEST) $(WAITING) -skip $(QUICK_LISTENER) $(LISTENERS) && \
+	CHRONIK_TEST_LONG=1 $(TEST) -p 1 -run $(call marked,long,$(MARKED_LONG)) $(MARKED_LONG)) & \
+	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) -skip $(QUICK) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
 	CHRONIK_TEST_LONG=1 $(TEST) $(MODEL)
 
 MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go docs/examples/go
@@ -159,7 +163,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 ##@ Random searches and long runs
 
 # .github/workflows/full.yml runs each part as a job.
-FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-power-loss full-endurance full-compat full-clients full-containers full-release
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-power-loss full-endurance full-compat full-clients full-upgrade full-console full-containers full-release
 .PHONY: $(FULL)
 check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
 	bash .ci/run
@@ -188,7 +192,11 @@ full-endurance:
 	ENDURANCE_TIME=$${ENDURANCE_TIME:-1h} $(TEST) -count=1 -timeout 0 -v -run TestRealLimits ./test/endurance
 full-compat: compat-full
 full-clients:
-	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients behavior
+	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients durable-streams
+full-upgrade:
+	$(MAKE) upgrade behavior
+full-console:
+	$(MAKE) browser jaeger-test
 full-release:
 	$(MAKE) release-check alerts TOOL_FLAGS=--source
 # The image's build has no network, so it needs all modules in the cache.
@@ -198,11 +206,11 @@ full-containers: ## build the image, and run it and the Compose file under podma
 	compose=$$(./deploy/tool docker-compose) && weed=$$(./deploy/tool weed) && \
 	CHRONIK_TEST_CONTAINERS=1 CHRONIK_TEST_COMPOSE=$$compose CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -timeout 40m -v ./test/containers
 
-test-full: ## run the unit and property tests of "make test" with all seeds and full loads
-	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(TESTED)
+test-full: ## run the unit and property tests, and those of both listeners, with all seeds and full loads
+	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(LISTENERS) $(TESTED)
 
 race-full: ## run all of "make test" and "make test-long" under the race detector
-	@CHRONIK_TEST_LONG=1 $(RACE) -timeout 2h $(TESTED) $(filter-out $(MODEL),$(LONG_ONLY))
+	@CHRONIK_TEST_LONG=1 $(RACE) -timeout 2h $(LISTENERS) $(TESTED) $(filter-out $(MODEL),$(LONG_ONLY))
 	@CHRONIK_TEST_LONG=1 $(RACE) $(MODEL)
 
 compat-full: ## run "make compat" including the slow tests

@@ -137,6 +137,7 @@ func TestKeysAreRefused(t *testing.T) {
 // Keys that are written while they are listed are in the table, or among the changes
 // after it: nobody who reads both misses one.
 //
+//test:quick
 //test:race
 func TestKeysWhileWritten(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())

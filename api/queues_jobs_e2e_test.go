@@ -111,6 +111,7 @@ func (c queueClient) deadValues(limit int, where string) (values []string) {
 	}
 }
 
+//test:quick
 //test:race
 func TestJobStatesAndChanges(t *testing.T) {
 	t.Parallel()

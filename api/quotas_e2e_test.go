@@ -131,6 +131,8 @@ func quotaRows() map[string]*charged {
 
 // Each route is charged what its row says, is rejected by the quotas that it is charged to,
 // and then costs nothing.
+//
+//test:quick
 func TestEveryRouteIsCharged(t *testing.T) {
 	t.Parallel()
 	n, l, admin := startLedger(t)

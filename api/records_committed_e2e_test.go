@@ -81,6 +81,8 @@ func mixed(t *testing.T, n *servertest.Node) (visible []string) {
 }
 
 // Whoever reads, and however, gets the same records: those that are committed.
+//
+//test:quick
 func TestEveryFormIsCommitted(t *testing.T) {
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t","partitions":1}`)

@@ -437,6 +437,8 @@ func (m *logModel) checkOffsets() {
 }
 
 // Every form of read returns what a plain list of the written records says. READ_SEEDS=50 tries more logs.
+//
+//test:quick
 func TestReadsMatchAList(t *testing.T) {
 	t.Parallel()
 	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("READ_SEEDS"), "1"), 10, 32)

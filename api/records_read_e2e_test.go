@@ -171,6 +171,7 @@ func TestTrim(t *testing.T) {
 	call(t, n, "GET "+records, nil).want(http.StatusOK)
 }
 
+//test:quick
 //test:race
 func TestLongPoll(t *testing.T) {
 	n := servertest.Start(t)

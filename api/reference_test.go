@@ -23,6 +23,8 @@ import (
 )
 
 // docs/reference/ERRORS.md lists every code of problem.Table with its title, and its description from openapi.yaml.
+//
+//test:quick
 func TestReferenceErrors(t *testing.T) {
 	t.Parallel()
 	described := readDescription(t).Parts.Problems
@@ -66,6 +68,8 @@ func needs(a authz.Access) string {
 }
 
 // docs/reference/PERMISSIONS.md lists every route with the permissions that it requires.
+//
+//test:quick
 func TestReferenceRoutePermissions(t *testing.T) {
 	t.Parallel()
 	type row struct{ method, pattern, needs string }
@@ -96,6 +100,7 @@ func TestReferenceRoutePermissions(t *testing.T) {
 	manual.CheckSection(t, "../docs/reference/PERMISSIONS.md", "routes", b.String())
 }
 
+//test:quick
 func TestReferenceLimits(t *testing.T) {
 	const page = "../docs/reference/LIMITS.md"
 	l, c := DefaultLimits(), config.Default()

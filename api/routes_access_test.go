@@ -118,6 +118,8 @@ func TestPagesMayReadHeaders(t *testing.T) {
 
 // Every route has a row in the table, refuses who has not logged in, refuses who
 // lacks its right, and lets pass who has just that.
+//
+//test:quick
 func TestEveryRouteAsksWhoCalls(t *testing.T) {
 	t.Parallel()
 	g := &fakeSecurity{}
@@ -277,6 +279,8 @@ func (g *auditedGuards) Granted(*auth.Identity, auth.Operation, auth.Resource) b
 
 // On every route, a denied request is recorded exactly once and a permitted one is not. An
 // open node records, as served, exactly what an enforced one denies.
+//
+//test:quick
 func TestEveryRouteRecordsItsDenials(t *testing.T) {
 	t.Parallel()
 	g := &auditedGuards{}

@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+//test:quick
 func TestEveryChangeDeclaresWhyItsRetryIsSafe(t *testing.T) {
 	for _, rt := range newServer(testDeps(t, &fakeBroker{})).routes() {
 		method, _ := rt.split()

@@ -35,6 +35,7 @@ func startStream(r *http.Request, body io.Writer, line string) (*http.Response, 
 // Users do what they were given rights for, see what they may know of, and are
 // gone at once when they are deleted, in the middle of a stream, too.
 //
+//test:quick
 //test:race
 func TestUsersOverHTTP(t *testing.T) {
 	t.Parallel()

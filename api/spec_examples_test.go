@@ -56,6 +56,8 @@ func operations(t *testing.T, file string) map[string]map[string]described {
 
 // Every request of the description, with the examples of its path and body,
 // works on a live node when sent in an order that makes sense.
+//
+//test:quick
 func TestExamplesWork(t *testing.T) {
 	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithConfig(func(c *config.Config) {
 		c.OIDCIssuer, c.OIDCAudience = oidctest.New(t).URL, "chronik"

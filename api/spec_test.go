@@ -98,6 +98,8 @@ func (d description) eachOperation(t testing.TB, visit func(route string, op ope
 
 // Every route of the router is described, and everything described is a route.
 // HEAD goes without saying: it works wherever GET does.
+//
+//test:quick
 func TestRoutesAreDescribed(t *testing.T) {
 	var described []string
 	readDescription(t).eachOperation(t, func(route string, _ operation) {
@@ -117,6 +119,8 @@ func TestRoutesAreDescribed(t *testing.T) {
 }
 
 // The problem table, ErrorCode and x-problems say the same.
+//
+//test:quick
 func TestCodesAreDescribed(t *testing.T) {
 	d := readDescription(t)
 	var schema struct{ Enum []string }

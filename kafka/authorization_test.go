@@ -256,6 +256,8 @@ func (n *requirement) isRefused(resp kmsg.Response) bool {
 
 // Each advertised API is denied if any required permission is missing, and is allowed with
 // exactly the required permissions. A denial does not reveal whether the resource exists.
+//
+//test:quick
 func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	t.Parallel()
 	g := newGuard()

@@ -66,6 +66,7 @@ func TestConsumerGroup(t *testing.T) {
 	}
 }
 
+//test:quick
 //test:race
 func TestConsumersSharePartitions(t *testing.T) {
 	t.Parallel()

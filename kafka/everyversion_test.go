@@ -9,6 +9,8 @@ import (
 
 // Every advertised API responds to an empty request in every version. The response is encoded
 // exactly as that version specifies, and the connection stays open.
+//
+//test:quick
 func TestEveryVersionAnswers(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)

@@ -119,6 +119,7 @@ func (b *broker) epoch(t *testing.T, topic string, p int32) int32 {
 // A waiting fetch returns as soon as appends have supplied MinBytes, even if that takes several
 // appends. It does not wait for MaxWaitMillis to pass.
 //
+//test:quick
 //test:race
 func TestLongPoll(t *testing.T) {
 	t.Parallel()

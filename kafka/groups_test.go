@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
+//test:quick
 //test:race
 func TestGroupSharesPartitions(t *testing.T) {
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/test/manual"
 )
 
+//test:quick
 func TestReferenceLimits(t *testing.T) {
 	l, c := Limits{}.withDefaults(), config.Default()
 	manual.CheckSection(t, "../docs/reference/LIMITS.md", "kafka", manual.LimitTable([]manual.Limit{

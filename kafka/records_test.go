@@ -37,6 +37,7 @@ func (b *broker) consume(t *testing.T, topic string, n int, opts ...kgo.Opt) []*
 	return list
 }
 
+//test:quick
 func TestEveryCodecIsStoredAndRead(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/test/manual"
 )
 
+//test:quick
 func TestReferenceShareConfigs(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("| Config | Default | Value | Meaning |\n|-|-|-|-|\n")

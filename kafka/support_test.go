@@ -12,6 +12,8 @@ import (
 )
 
 // The API tables in the documentation and in the output of Support match the ones generated from the code.
+//
+//test:quick
 func TestReferenceKafkaAPIs(t *testing.T) {
 	for _, section := range []struct{ page, name, text string }{
 		{"../docs/reference/KAFKA-PROTOCOL.md", "apis", versionsTable()},
@@ -25,6 +27,7 @@ func TestReferenceKafkaAPIs(t *testing.T) {
 	}
 }
 
+//test:quick
 func TestReferenceIgnoredConfigs(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("| Config | Why it is ignored |\n|-|-|\n")

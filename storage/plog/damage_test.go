@@ -89,6 +89,7 @@ func (k *damageKit) repair(list ...Damage) {
 	}
 }
 
+//test:norace
 func TestEveryFlippedBitCostsAtMostItsBatch(t *testing.T) {
 	const firstCovered = 17
 	for _, sparse := range []bool{false, true} {

@@ -11,8 +11,6 @@ import (
 // A dead node lacks nothing of a partition in which nothing happens. It is not
 // in the way of those that join: its replicas can be moved to another node, and
 // one that restarts meanwhile is in sync again.
-//
-//test:quick
 func TestClusterDeadFollowerIsInNobodysWay(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 4)

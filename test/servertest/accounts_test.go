@@ -136,8 +136,6 @@ func TestOpenClusterIsEnforced(t *testing.T) {
 
 // Three nodes that begin with the file are never open, and work. Who is new can log in
 // at each of them at once.
-//
-//test:quick
 func TestClusterIsFoundedEnforced(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t), WithEnforced(), WithPeerTLS(func() (bool, bool) { return true, true }))

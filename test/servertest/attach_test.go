@@ -357,7 +357,6 @@ func TestAttachWhileTheOldClusterIsPaused(t *testing.T) {
 	wantTiered(t, n, "t", numbers(0, 20))
 }
 
-//test:quick
 //test:race
 func TestOnlyOneClusterAttaches(t *testing.T) {
 	parallel(t)

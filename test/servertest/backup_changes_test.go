@@ -50,7 +50,6 @@ func withSlowChecks(s *s3test.Server) []Option {
 	return append(withTiering(s), WithFS(QuickFS()), withStore(s.URL(""), 0, 500*time.Millisecond))
 }
 
-//test:race
 func TestOlderCopyOfADiskLeavesTheBackupAlone(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -250,7 +249,6 @@ func TestShorterRetentionNeedsEveryNode(t *testing.T) {
 	awaitHealthyBackup(t, n)
 }
 
-//test:quick
 func TestLostBackupFlagsNeedAConfirmation(t *testing.T) {
 	parallel(t)
 	n := Start(t, withStore("file://"+TempDir(t), 0, 720*time.Hour))

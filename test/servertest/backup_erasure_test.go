@@ -99,7 +99,6 @@ func withShortPoints(s *s3test.Server) []Option {
 	return []Option{NoSync(), withStore(s.URL(""), 0, shortest), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = shortest })}
 }
 
-//test:race
 func TestErasureRewritesOnlyAffectedTieredObjects(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -176,7 +175,6 @@ func TestOlderPointsKeepErasedRecords(t *testing.T) {
 	wantErased(attached, "t")
 }
 
-//test:quick
 func TestErasedRecordsLeavePacksAndCopiesOfCompactedLogs(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

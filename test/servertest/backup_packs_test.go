@@ -65,7 +65,6 @@ func inBucket(s *s3test.Server, text string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Objects())), func(data []byte) bool { return bytes.Contains(data, []byte(text)) })
 }
 
-//test:race
 func TestQuietPartitionsShareOnePack(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -100,8 +100,6 @@ func damageObjects(s *s3test.Server, rng *rand.Rand, n int, keys []string) {
 	archiveObjects(s, archived...)
 }
 
-//test:quick
-//test:race
 func TestVerificationRepairsEveryPoint(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

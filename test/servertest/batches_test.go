@@ -77,8 +77,6 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 // leader. When the last one hands over, every line is written once; when it
 // dies, those in flight have an unknown outcome and end the stream, unless the lines
 // have a key. The order of a partition's lines is kept in any case.
-//
-//test:quick
 func TestClusterLinesThroughFailover(t *testing.T) {
 	parallel(t)
 	for _, c := range []struct {

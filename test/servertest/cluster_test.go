@@ -237,8 +237,6 @@ func follow(t *testing.T, n *Node, path string) chan string {
 
 // Without a quorum metadata can't change, which is said; what is led and in
 // sync goes on, and metadata can be read.
-//
-//test:quick
 func TestClusterWithoutQuorum(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -302,8 +300,6 @@ func TestClusterJoin(t *testing.T) {
 }
 
 // What does not belong here is refused, and nothing is overwritten.
-//
-//test:quick
 func TestClusterRefusesStrangers(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -369,8 +365,6 @@ func TestClusterRefusesStrangers(t *testing.T) {
 
 // A node that begins to shut down still tells readers of other nodes'
 // partitions what the leader says: not an empty log, and no end that isn't.
-//
-//test:quick
 func TestClusterDrainingFront(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -393,8 +387,6 @@ func TestClusterDrainingFront(t *testing.T) {
 // A dead node's idle replicas lack nothing. Nobody asks, tick by tick, to have
 // them back among those in sync: each time would be an entry of the metadata
 // log, for every partition.
-//
-//test:quick
 func TestClusterOfIdlePartitionsIsQuiet(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

@@ -19,8 +19,6 @@ import (
 // Topics that are created while the cluster gets another controller, by order
 // or since the last one died, are there once, whole, and on every node when
 // that is answered.
-//
-//test:quick
 func TestClusterTopicsThroughControllerChange(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -93,8 +91,6 @@ func TestClusterTopicsThroughControllerChange(t *testing.T) {
 
 // A creation that comes before there is a cluster waits for it, or is told to
 // come again.
-//
-//test:quick
 func TestClusterTopicBeforeTheFirstElection(t *testing.T) {
 	parallel(t)
 	c := &Cluster{t: t, host: loopback.New()}
@@ -174,8 +170,6 @@ func TestHealthWhileANodeWaitsForItsPeers(t *testing.T) {
 }
 
 // --default-replication-factor holds for as long as the topic is there.
-//
-//test:quick
 func TestDefaultReplicationFactor(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) { cfg.DefaultReplicationFactor = 1 }))

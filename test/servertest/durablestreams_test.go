@@ -124,7 +124,6 @@ func TestDurableStreamIsAKey(t *testing.T) {
 	}
 }
 
-//test:quick
 func TestDurableStreamOffsetsAreNeverMisread(t *testing.T) {
 	parallel(t)
 	old := Start(t, shortHeartbeat())
@@ -487,7 +486,6 @@ func firstEvents(t *testing.T, n *Node, offset string) (text, next string) {
 	return "", ""
 }
 
-//test:quick
 func TestDurableStreamReaderReconnectsWithinACharacter(t *testing.T) {
 	parallel(t)
 	const contentType, written = "Content-Type: text/plain", "é€😀\r\n.\r.\xe2"

@@ -61,8 +61,6 @@ func awaitDone(t *testing.T, n *Node, progress string) {
 	})
 }
 
-//test:quick
-//test:race
 func TestErasedValuesLeaveEveryFileAndObject(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

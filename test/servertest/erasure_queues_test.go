@@ -88,7 +88,6 @@ func skipFirstPurge(t *testing.T, n *Node, topic string) {
 	awaitProgress(t, n, requestErasure(t, n, topic+"/records?key=first"), erasureDone)
 }
 
-//test:race
 func TestErasureRemovesJobsFromEveryFile(t *testing.T) {
 	parallel(t)
 	c, standby := StartCluster(t, 3, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
@@ -335,7 +334,6 @@ func TestErasureRemovesAWebhookAttemptThatEndsLater(t *testing.T) {
 
 // Each value names its key's life, so a job must be delivered if its life lasts, and never after that has ended.
 //
-//test:quick
 //test:race
 func TestQueueFollowsRandomErasures(t *testing.T) {
 	parallel(t)

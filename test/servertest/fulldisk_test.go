@@ -43,8 +43,6 @@ func (f *fillable) Free(dir string) (free, total int64, err error) {
 
 // A node whose disk is full leads nothing that others can, and is not the
 // controller, so that appends go on. It leads again when only it has space.
-//
-//test:quick
 func TestClusterFullDisk(t *testing.T) {
 	parallel(t)
 	disks := &fillable{FS: QuickFS(), full: map[string]bool{}}

@@ -81,8 +81,6 @@ func TestGroupListTellsLag(t *testing.T) {
 
 // A node that is down says since when, and all others say the same; and how large the
 // copies are that they only follow.
-//
-//test:quick
 func TestClusterTellsSinceWhen(t *testing.T) {
 	parallel(t)
 	began := time.Now()

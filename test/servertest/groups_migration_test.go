@@ -14,8 +14,6 @@ import (
 
 // A group with an HTTP member and a classic one gains and loses a member of the consumer protocol, and its
 // coordinator is killed in between. The HTTP member's acks all succeed, and every record is read.
-//
-//test:race
 func TestGroupChangesProtocol(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, NoSync(), WithConfig(func(c *config.Config) { c.GroupInitialDelay = 0 }))

@@ -13,8 +13,6 @@ import (
 
 // A node that joins and can't be reached at the address that it gave is a
 // member, and never a broker: topics are made without it.
-//
-//test:quick
 func TestClusterHalfJoined(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 1)

@@ -28,8 +28,6 @@ type nodeLoad struct {
 }
 
 // Each node tells what all of them have done; one that is dead is listed as silent.
-//
-//test:quick
 func TestClusterLoad(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

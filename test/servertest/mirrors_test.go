@@ -120,7 +120,6 @@ func TestMirrorCopiesOnlyCommittedRecords(t *testing.T) {
 	wantVerified(t, target)
 }
 
-//test:quick
 //test:race
 func TestMirrorFollowsTopicsPartitionsAndConfigs(t *testing.T) {
 	parallel(t)

@@ -65,7 +65,6 @@ func acceptStored(t *testing.T, n *Node, jobs map[string]storedJob) {
 	storedAck(t, n, `{"accept":["%s"]}`, strings.Join(receipts, `","`))
 }
 
-//test:quick
 //test:race
 func TestParkedJobsSurviveRestartAndRestore(t *testing.T) {
 	parallel(t)

@@ -162,7 +162,6 @@ func TestWebhookHistory(t *testing.T) {
 	})
 }
 
-//test:quick
 //test:race
 func TestWebhookTestRequest(t *testing.T) {
 	parallel(t)

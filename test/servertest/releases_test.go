@@ -96,8 +96,6 @@ func openReleaseAfter(t *testing.T, age time.Duration, release, source string, o
 
 // Data directories, backups and buckets written by the released binaries open with all
 // their content.
-//
-//test:race
 func TestOpensReleasedData(t *testing.T) {
 	eachReleasedSource(t, "b56cab4", func(t *testing.T, release, source string) {
 		log := new(logBuffer)

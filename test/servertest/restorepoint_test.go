@@ -116,7 +116,6 @@ func denyRequests(s *s3test.Server, method string) {
 	})
 }
 
-//test:race
 func TestRestorePointsThroughKillAndOutage(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -201,8 +200,6 @@ func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 }
 
 // Many records behind an open transaction are uploaded once, and not stored with every point.
-//
-//test:quick
 func TestRestorePointWithOpenTransaction(t *testing.T) {
 	parallel(t)
 	for _, policy := range []string{"delete", "compact"} {

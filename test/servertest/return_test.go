@@ -139,8 +139,6 @@ func TestClusterReturnBySnapshot(t *testing.T) {
 
 // A node whose disk was lost copies logs that were trimmed and compacted since:
 // it gets in sync, and when it leads, a retry has its first answer.
-//
-//test:quick
 func TestClusterReturnWithoutDisk(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) {

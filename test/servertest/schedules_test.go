@@ -130,7 +130,6 @@ func listSchedules(t *testing.T, n *Node, query string, header ...string) (names
 	}
 }
 
-//test:quick
 //test:race
 func TestSchedulesAfterDowntime(t *testing.T) {
 	parallel(t)

@@ -53,8 +53,6 @@ func hello(newest, oldest uint16) []byte {
 
 // A peer of the next release, which still speaks this one, is let in; one of
 // the release after that is refused with both versions and what to do.
-//
-//test:quick
 func TestClusterPeerVersions(t *testing.T) {
 	parallel(t)
 	n := Start(t)

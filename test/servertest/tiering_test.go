@@ -483,7 +483,6 @@ func TestTieredObjectThatIsPartlyOnDisk(t *testing.T) {
 	wantTiered(t, n, "t", numbers(int(*v.LocalStart), 30))
 }
 
-//test:quick
 //test:race
 func TestTieredTrimRetentionAndDisabling(t *testing.T) {
 	parallel(t)

@@ -65,8 +65,6 @@ func holdDownload(t *testing.T, s *s3test.Server, key string) (await, resume fun
 	return func() { wait.Until(t, "the download", held.Load) }, sync.OnceFunc(func() { close(resumed) }), downloads
 }
 
-//test:quick
-//test:race
 func TestRestoreDeletedTopics(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, withStore("file://"+TempDir(t), 0, time.Hour), WithConfig(func(c *config.Config) {
@@ -257,7 +255,6 @@ func TestRestoredTopicFollowsItsPredecessor(t *testing.T) {
 	}
 }
 
-//test:quick
 //test:race
 func TestTopicRestoreResumes(t *testing.T) {
 	parallel(t)

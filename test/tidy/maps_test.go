@@ -34,7 +34,7 @@ var runBy = map[string]string{
 	"test/chaos":                     "chaos upgrade test-root",
 	"test/clienttypes":               "test",
 	"test/containers":                "full-containers",
-	"test/coordinator":               "test",
+	"test/coordinator":               "test-long",
 	"test/endurance":                 "test-long",
 	"test/failover":                  "bench-failover",
 	"test/internal/skipcheck":        "check-full",
@@ -49,7 +49,7 @@ var runBy = map[string]string{
 	"test/sim":                       "test sim",
 	"test/tidy":                      "test",
 	"test/tracedemo":                 "trace-demo jaeger-test",
-	"test/transactions":              "test",
+	"test/transactions":              "test-long",
 }
 
 // A mapEntry is what the maps say about one package.

@@ -54,7 +54,7 @@ func TestMarkersAreInTheirPackages(t *testing.T) {
 	for _, s := range sources(t) {
 		in := func(lists ...[]string) bool { return slices.Contains(slices.Concat(lists...), s.dir()) }
 		effective := map[string]bool{
-			"quick": in([]string{"test/servertest", "server/chronik"}), "race": in(raceNodes),
+			"quick": in([]string{"test/servertest", "server/chronik"}, packagesIn(t, "LISTENERS")), "race": in(raceNodes),
 			"norace": !in(raceNodes, ownTarget), "long": !in(longOnly, ownTarget),
 		}
 		for _, marker := range markersOf(t, s) {
@@ -93,6 +93,24 @@ func TestQuickScenariosHideNoTest(t *testing.T) {
 	for _, name := range quick {
 		if len(files[name]) > 1 {
 			t.Errorf("the quick scenario %s needs a name of its own, but is in %v", name, files[name])
+		}
+	}
+}
+
+// CI omits these tests by name in every package, so a second test of the same name would be omitted unnoticed.
+func TestNightlyTestsExistOnce(t *testing.T) {
+	list, err := os.ReadFile("../../.ci/nightly")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := sources(t)
+	for _, name := range regexp.MustCompile(`(?m)^Test\w*`).FindAllString(string(list), -1) {
+		count := 0
+		for _, s := range all {
+			count += strings.Count(string(s.text), "\nfunc "+name+"(")
+		}
+		if count != 1 {
+			t.Errorf(".ci/nightly names %s, which is declared %d times", name, count)
 		}
 	}
 }

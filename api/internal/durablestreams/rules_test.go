@@ -86,6 +86,7 @@ func TestProducersFollowTheProtocolThroughTables(t *testing.T) {
 	}
 }
 
+//test:norace
 func TestProducersAreLimited(t *testing.T) {
 	const count = 3 * maxProducers
 	l, size := newMemoryLog(t), 0
