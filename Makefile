@@ -44,7 +44,7 @@ marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
 # Packages that only "make test-long" tests completely, and packages with targets of their own. Most tests of LONG_ONLY and
 # LISTENERS start nodes. "make test-long" runs the full forms in LONG_ONLY, and the short forms in LISTENERS.
 MODEL      := ./test/servertest/internal/model
-LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance ./test/coordinator ./test/transactions ./server/internal/mirror/aclsync ./server/internal/mirror/nodetest ./server/internal/mirror/schemasync ./server/internal/route $(MODEL)
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance ./test/coordinator ./test/transactions ./server/internal/mirror/aclsync ./server/internal/mirror/nodetest ./server/internal/mirror/schemasync ./server/internal/route ./server/node $(MODEL)
 LISTENERS  := ./api ./kafka
 OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./test/durablestreams ./test/powerloss ./kafka/compat
 
@@ -70,13 +70,13 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
-QUICK          = $(call marked,quick,./test/servertest ./server/chronik)
+QUICK          = $(call marked,quick,./test/servertest)
 QUICK_LISTENER = $(call marked,quick,$(LISTENERS))
 
 # Without the first command, the others would each compile what they share.
 test: ## run unit tests, and a few cluster scenarios of every feature (needs only Go)
 	@$(TOOLGC) go build ./test/servertest
-	@($(TEST) -run $(QUICK) ./test/servertest ./server/chronik && $(TEST) $(WAITING) -run $(QUICK_LISTENER) $(LISTENERS)) & \
+	@($(TEST) -run $(QUICK) ./test/servertest && $(TEST) $(WAITING) -run $(QUICK_LISTENER) $(LISTENERS)) & \
 	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
 MARKED_LONG = $(call sources_with,*_test.go,^//test:long)

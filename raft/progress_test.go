@@ -9,10 +9,13 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 //test:norace
+//test:long
 func TestCommandsWithoutEventsNeverExpire(t *testing.T) {
+	long.Only(t)
 	inVirtualTime(t, func(t *testing.T) {
 		n := openSole(t, soleOptions(t, t.TempDir()))
 		const writers = 512

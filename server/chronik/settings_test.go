@@ -27,8 +27,6 @@ type settingPlaces struct {
 
 // TestEverySetting takes each setting that openapi.yaml gives a queue or a schedule through everything that handles it.
 // Fix the subtests in their order, because the later ones need the API.
-//
-//test:quick
 func TestEverySetting(t *testing.T) {
 	spec, err := openapi3.NewLoader().LoadFromFile("../../openapi.yaml")
 	if err != nil {

@@ -191,7 +191,9 @@ func TestSpillingChangesNoResult(t *testing.T) {
 	}
 }
 
+//test:long
 func TestPartitionsShareOneBudget(t *testing.T) {
+	long.Only(t)
 	const limit, oneAppend, window, keys = 16 << 10, 256, 400, 1200 // unshrunk filters would exceed the limit
 	budget, fsys := testBudget(t, limit)
 	var all []*bench

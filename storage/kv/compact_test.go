@@ -5,11 +5,16 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // Nobody but the compactor makes room in level 0: without it writes would wait
 // for ever at its bound. What it merges is still there, also after a restart.
+//
+//test:long
 func TestTablesAreMerged(t *testing.T) {
+	long.Only(t)
 	const table, value, keys = 1 << 20, 60 << 10, 280
 	o := Options{Dir: t.TempDir(), MinFree: -1, MemTable: table}
 	d, err := Open(o)
@@ -59,7 +64,10 @@ func TestTablesAreMerged(t *testing.T) {
 }
 
 // A log never writes a key twice, so only merges that drop deleted keys keep it small.
+//
+//test:long
 func TestDeletedKeysFreeTheirTables(t *testing.T) {
+	long.Only(t)
 	const table, value, kept = 4 << 20, 32 << 10, 64
 	d := open(t, Options{Dir: t.TempDir(), MinFree: -1, MemTable: table})
 	key := func(i int) []byte { return fmt.Appendf(nil, "log%09d", i) }

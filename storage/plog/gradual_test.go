@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -461,7 +462,9 @@ func (f *slowJournalFile) Truncate(size int64) error {
 }
 
 //test:norace
+//test:long
 func TestFirstSpareIsReadyBeforeTheSmallFirstFileIsFull(t *testing.T) {
+	long.Only(t)
 	// This disk looks slow, so by default it soon writes the larger records directly. A DirectBytes of -1 prevents that.
 	for _, c := range []struct{ size, records, directBytes int }{{20_000, 250, 0}, {100_000, 400, 0}, {100_000, 50, -1}} {
 		synctest.Test(t, func(t *testing.T) {

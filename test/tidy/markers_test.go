@@ -54,7 +54,7 @@ func TestMarkersAreInTheirPackages(t *testing.T) {
 	for _, s := range sources(t) {
 		in := func(lists ...[]string) bool { return slices.Contains(slices.Concat(lists...), s.dir()) }
 		effective := map[string]bool{
-			"quick": in([]string{"test/servertest", "server/chronik"}, packagesIn(t, "LISTENERS")), "race": in(raceNodes),
+			"quick": in([]string{"test/servertest"}, packagesIn(t, "LISTENERS")), "race": in(raceNodes),
 			"norace": !in(raceNodes, ownTarget), "long": !in(longOnly, ownTarget),
 		}
 		for _, marker := range markersOf(t, s) {

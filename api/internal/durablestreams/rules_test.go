@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // memoryLog applies changes as a node without a cache does: it decodes the state from the records for each change.
@@ -87,7 +88,9 @@ func TestProducersFollowTheProtocolThroughTables(t *testing.T) {
 }
 
 //test:norace
+//test:long
 func TestProducersAreLimited(t *testing.T) {
+	long.Only(t)
 	const count = 3 * maxProducers
 	l, size := newMemoryLog(t), 0
 	for id := range count {

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // pagedLog is one partition of a pagedBroker.
@@ -205,7 +206,9 @@ func forPagesAndPolls(t *testing.T, name string, test func(t *testing.T, read fu
 }
 
 //test:norace
+//test:long
 func TestPagesCostWhatTheyReturn(t *testing.T) {
+	long.Only(t)
 	const partitions = 100
 	for _, tt := range []struct {
 		name                    string

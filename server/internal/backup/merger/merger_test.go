@@ -19,6 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/pack"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/s3test"
 )
 
@@ -131,7 +132,9 @@ func never() bool { return false }
 // Chains fork, and split equal records differently. Their refs expire one by one.
 //
 //test:norace
+//test:long
 func TestInterruptedMergesKeepEveryRef(t *testing.T) {
+	long.Only(t)
 	for seed := range uint64(10) {
 		f, rng, keys := newFixture(t), rand.New(rand.NewPCG(seed, 0)), []logobject.Key{{}}
 		for range 60 {

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // cluster has partitions with the offsets 10 to 100. Topic offline has no leader, and that of topic slow does not respond.
@@ -134,7 +135,9 @@ func TestHistoryHasTheLastHour(t *testing.T) {
 }
 
 //test:norace
+//test:long
 func TestManyGroupsAreSampledRarely(t *testing.T) {
+	long.Only(t)
 	for groups, want := range map[int]total{2500: {2500, false}, maxGroups: {maxGroups, false}, maxGroups + 1: {maxGroups, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := new(cluster)

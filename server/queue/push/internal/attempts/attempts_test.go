@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 type logRecord struct{ key, value []byte }
@@ -88,7 +90,10 @@ func TestLimits(t *testing.T) {
 }
 
 // Whatever compaction has done, a new leader has the same attempts, and the log has no others.
+//
+//test:long
 func TestReplayReproducesTheTable(t *testing.T) {
+	long.Only(t)
 	for seed := range uint64(4) {
 		r, n := rand.New(rand.NewPCG(seed, 0)), 0
 		j := newJournaled(200_000 << seed)
