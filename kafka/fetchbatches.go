@@ -40,6 +40,7 @@ func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, re
 		}
 		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.fromKafkaGo(p), aborted: found.Aborted}
 		s.keepsEmpty = f.version == fetchWithoutPlaceholders
+		s.mirror = f.call.clientID == mirrorClientID && !f.oldMirror
 		if req.Isolation == partition.ReadCommitted {
 			s.end = min(s.end, found.Offsets.LastStable)
 		}
@@ -61,6 +62,7 @@ func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, re
 type selection struct {
 	from, end  int64 // the offset at which the read began, and the end offset of the readable log
 	kafkaGo    bool
+	mirror     bool
 	keepsEmpty bool                      // send all batches unchanged, starting at the first one with a record
 	aborted    []plog.AbortedTransaction // aborted transactions that start after the current batch
 	markers    map[int64]int64           // by producer id, the marker offset of its latest aborted transaction
@@ -103,6 +105,8 @@ func (s *selection) apply(batches []byte) ([]byte, error) {
 // choose reports whether to send a batch, and returns the last offset that its header should state.
 func (s *selection) choose(h *record.Header, batch []byte) (last int64, send bool) {
 	switch {
+	case h.Count == 0 && s.mirror: // In a former standby, the batch may be the only trace of a producer's deleted records.
+		return h.LastOffset(), h.BaseSequence >= 0 && h.BaseOffset >= s.from
 	case h.Count == 0, s.kafkaGo && h.Control() && !h.Transactional():
 		return 0, false
 	case s.kafkaGo && s.isAborted(h):

@@ -127,7 +127,16 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) 
 	n.Restart()
 	writeFenced(t, n, 0, 0, http.StatusForbidden)
 	writeFenced(t, n, 1, 2, http.StatusConflict)
-	writeFenced(t, n, 1, 1, http.StatusCreated)
+
+	next := Start(t, withMirrors(t), NoSync()) // It can learn about the producer only from an empty batch.
+	createMirror(t, next, standbySettings(false, n))
+	awaitStandby(t, next)
+	wantVerified(t, next)
+	promoteStandby(t, next, true)
+	for _, promoted := range []*Node{n, next} {
+		writeFenced(t, promoted, 0, 0, http.StatusForbidden)
+		writeFenced(t, promoted, 1, 1, http.StatusCreated)
+	}
 }
 
 func TestFailbackKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) {
@@ -282,6 +291,7 @@ func TestForcedPromotionEndsAfterALossInItsLastStep(t *testing.T) {
 	produceValues(t, old, "t", "kept")
 	awaitStandby(t, n)
 	restore := n.SaveDisk()
+	produceValues(t, old, "t", "lost")
 	copyHalfOfTransactions(t, old, n)
 
 	log, _, _ := n.Broker.Internals()
