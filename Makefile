@@ -165,7 +165,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 # .github/workflows/full.yml runs each part as a job.
 FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-power-loss full-endurance full-compat full-clients full-upgrade full-console full-containers full-release
 .PHONY: $(FULL)
-check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
+check-full: ## run .ci/run, then the long searches, the repeats and the slow tests (takes hours; needs root)
 	bash .ci/run
 	$(MAKE) -j1 $(FULL)
 full-list:
@@ -194,7 +194,7 @@ full-compat: compat-full
 full-clients:
 	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients durable-streams
 full-upgrade:
-	$(MAKE) upgrade behavior
+	CHRONIK_TEST_LONG=1 $(MAKE) upgrade behavior
 full-console:
 	$(MAKE) browser jaeger-test
 full-release:

@@ -42,7 +42,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # the steps upgrade and behavior use earlier releases
+          fetch-depth: 0 # the step upgrade uses earlier releases
           persist-credentials: false
 
       - uses: ./.github/actions/debian

@@ -1,4 +1,4 @@
-# The long searches and repeats of "make check-full".
+# The long searches, the repeats and the slow tests of "make check-full".
 name: Full check
 
 on:

@@ -1,7 +1,7 @@
 // Package compat runs third-party Kafka clients, and their own test suites,
 // against Chronik's Kafka listener. It contains only tests, which run on demand:
 //
-//	make compat                the subset that CI runs
+//	make compat                the short forms; CI omits the tests in .ci/nightly
 //	make compat-full           everything, including the slow tests
 //	CHRONIK_COMPAT=short go test -v -run TestKcat ./kafka/compat      one test
 //
