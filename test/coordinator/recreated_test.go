@@ -12,6 +12,20 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
+// missCounter counts the lookups of deleted topics.
+type missCounter struct {
+	*server.Broker
+	misses atomic.Int64
+}
+
+func (m *missCounter) TopicByID(id server.TopicID) (server.Topic, error) {
+	topic, err := m.Broker.TopicByID(id)
+	if err != nil {
+		m.misses.Add(1)
+	}
+	return topic, err
+}
+
 // A group remembers a deleted topic through the pruning of offsets and a change of coordinator, with either protocol.
 func TestHostedGroupStartsARecreatedTopicAtZero(t *testing.T) {
 	t.Parallel()
@@ -24,7 +38,7 @@ func TestHostedGroupStartsARecreatedTopicAtZero(t *testing.T) {
 		}
 	}
 	var passed atomic.Int64
-	topics := watched{n.Broker, make(chan server.TopicID, 1000)}
+	topics := &missCounter{Broker: n.Broker}
 	options := coordinator.Options{Topics: topics, Monotonic: func() time.Duration { return time.Duration(passed.Load()) }}
 	options.StoresMixedGroups = func() bool { return true }
 	options.Group.ConsumerSession = 24 * time.Hour
@@ -56,12 +70,9 @@ func TestHostedGroupStartsARecreatedTopicAtZero(t *testing.T) {
 	}
 	must(c.Commit(ctx, coordinator.Committer{Group: "empty", Generation: -1}, offsets))
 	must(n.Broker.DeleteTopic(ctx, "t"))
-	for len(topics.looked) > 0 {
-		<-topics.looked
-	}
 	wait.Until(t, "the offsets of the groups are checked", func() bool {
 		passed.Add(int64(time.Second))
-		return len(topics.looked) >= 8 // once to find a group, and once to prune it
+		return topics.misses.Load() >= 8 // once to find a group, and once to prune it
 	})
 	c.Close()
 	c = start(t, n, options)
