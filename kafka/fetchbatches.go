@@ -106,7 +106,7 @@ func (s *selection) apply(batches []byte) ([]byte, error) {
 func (s *selection) choose(h *record.Header, batch []byte) (last int64, send bool) {
 	switch {
 	case h.Count == 0 && s.mirror: // In a former standby, the batch may be the only trace of a producer's deleted records.
-		return h.LastOffset(), h.BaseSequence >= 0 && h.BaseOffset >= s.from
+		return h.LastOffset(), h.BaseSequence >= 0
 	case h.Count == 0, s.kafkaGo && h.Control() && !h.Transactional():
 		return 0, false
 	case s.kafkaGo && s.isAborted(h):
