@@ -32,15 +32,19 @@ const maxSkippingReads = 16
 // readBatches reads the batches to send for a partition. Unless the client is at the end of the
 // readable log, they include at least one record or marker, so that the client's position advances.
 func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, req server.ReadRequest) (server.ReadResult, error) {
-	from := req.Offset
+	from, mirror := req.Offset, f.call.clientID == mirrorClientID && !f.oldMirror
 	for reads := 1; ; reads++ {
 		found, err := read(ctx, req)
+		if err == nil && mirror {
+			found.Batches, err = insertLastBatches(found.Batches, req.Offset, func() ([]partition.ActiveProducer, error) {
+				return f.k.logs.ActiveProducers(req.Topic, req.Partition)
+			})
+		}
 		if err != nil || len(found.Batches) == 0 {
 			return found, err
 		}
 		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.fromKafkaGo(p), aborted: found.Aborted}
-		s.keepsEmpty = f.version == fetchWithoutPlaceholders
-		s.mirror = f.call.clientID == mirrorClientID && !f.oldMirror
+		s.keepsEmpty, s.mirror = f.version == fetchWithoutPlaceholders, mirror
 		if req.Isolation == partition.ReadCommitted {
 			s.end = min(s.end, found.Offsets.LastStable)
 		}
@@ -105,8 +109,8 @@ func (s *selection) apply(batches []byte) ([]byte, error) {
 // choose reports whether to send a batch, and returns the last offset that its header should state.
 func (s *selection) choose(h *record.Header, batch []byte) (last int64, send bool) {
 	switch {
-	case h.Count == 0 && s.mirror: // In a former standby, the batch may be the only trace of a producer's deleted records.
-		return h.LastOffset(), h.BaseSequence >= 0
+	case s.mirror: // A standby derives a producer's sequence from the header, even if the records are removed.
+		return h.LastOffset(), !isHole(h)
 	case h.Count == 0, s.kafkaGo && h.Control() && !h.Transactional():
 		return 0, false
 	case s.kafkaGo && s.isAborted(h):

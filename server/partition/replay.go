@@ -28,6 +28,10 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 	if h.Control() {
 		return s.replayControl(now, batch, h)
 	}
+	if s.repeatsLastBatch(h) {
+		s.producers.markActive(now, h.ProducerID, h.ProducerEpoch)
+		return nil
+	}
 	// Compaction changes Count but preserves LastOffsetDelta, so the latter gives the original count.
 	s.trackProducer(now, h, span{base: h.BaseOffset, count: h.LastOffsetDelta + 1, timestamp: h.MaxTimestamp})
 	if InUpload(h) {
@@ -37,6 +41,16 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 		return s.replayIdempotency(batch, h, r, maxDecompressed)
 	}
 	return nil
+}
+
+// repeatsLastBatch reports whether an empty batch only restates what is known about a producer, as a forced promotion
+// does. Tracking that batch would replace the producer's recent batches, whose retries must remain duplicates.
+func (s *State) repeatsLastBatch(h *record.Header) bool {
+	if h.Count > 0 {
+		return false
+	}
+	p := s.producers.byID[h.ProducerID]
+	return p != nil && p.n > 0 && p.epoch == h.ProducerEpoch && p.newest().seq == h.BaseSequence && p.newest().count == h.LastOffsetDelta+1
 }
 
 // Replayed finishes a replay and sets the log end offset. After compaction, end may be above the

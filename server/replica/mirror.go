@@ -72,12 +72,13 @@ func (r *Replica) CutAtEpoch(epoch int32, from int64) {
 }
 
 // KeepsStateAfterCut reports whether the producers, idempotency keys and fence could still be derived after a truncation
-// at an offset. What deleted records have set is only in snapshots. The result holds while the log does not change.
-func (r *Replica) KeepsStateAfterCut(ctx context.Context, to int64) (bool, error) {
+// at an offset. What removed records have set is only in snapshots. Compaction or an erasure may have removed
+// records below compactedEnd. The result holds while the log does not change.
+func (r *Replica) KeepsStateAfterCut(ctx context.Context, to, compactedEnd int64) (bool, error) {
 	r.mu.Lock()
 	hasState := r.st.HasDerived() || r.st.Ahead()
 	r.mu.Unlock()
-	start := r.log.StartOffset()
+	start := max(r.log.StartOffset(), min(compactedEnd, to))
 	if start == 0 || !hasState {
 		return true, nil
 	}

@@ -141,7 +141,6 @@ func TestForcedPromotionKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) 
 
 func TestFailbackKeepsTheFenceAndProducersOfDeletedRecords(t *testing.T) {
 	parallel(t)
-	snapshotOften := func(o *options) { o.tuning.Broker.SnapshotBytes = 1 }
 	old, n := Start(t, withMirrors(t), NoSync(), snapshotOften), Start(t, withMirrors(t), NoSync())
 	createSourceTopic(t, old, "t", 1, nil)
 	call(t, old, "PUT /v1/topics/t/partitions/0/fence", `{"token":"w"}`, jsonType).want(t, http.StatusNoContent)

@@ -341,11 +341,11 @@ func (s *standby) followLoss(ctx context.Context, m *mirrors.Mirror, r *rewrite)
 	return s.meta.SetEntries(ctx, spaces.StandbyCut, []meta.EntryChange{r.entry(m)})
 }
 
-// saveToken appends the fence token and the producers of a partition's deleted or tiered records to its kept tail, and
+// saveToken appends the fence token and the producers of a partition's removed or tiered records to its kept tail, and
 // returns the end of that tail. Only snapshots have them, and the truncation may remove all snapshots.
 func (s *standby) saveToken(ctx context.Context, e *hosted.TopicEntry, kept source.Partition, start int64) (int64, error) {
 	end, err := s.callLeader(ctx, logRequest{Partition: kept, Op: opEnd})
-	if err != nil || start == 0 {
+	if err != nil || start == 0 && !e.Limits.EverCompacted() {
 		return end, err
 	}
 	limited, cancel := context.WithTimeout(ctx, stateTimeout)

@@ -90,7 +90,11 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 	case opCompactable:
 		return s.replicas.CompactableEnd(log.ID()), nil
 	case opCheckState:
-		if keeps, err := log.KeepsStateAfterCut(ctx, req.Offset); err != nil || !keeps {
+		var compactedEnd int64
+		if e.Limits.EverCompacted() {
+			compactedEnd = s.replicas.CompactableEnd(log.ID())
+		}
+		if keeps, err := log.KeepsStateAfterCut(ctx, req.Offset, compactedEnd); err != nil || !keeps {
 			return stateLost, err
 		}
 	case opExpectCut:

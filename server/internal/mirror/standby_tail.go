@@ -102,7 +102,7 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || compactable > fork || erases || remote.End() > cut {
 		return 0, hasRecords, err
 	}
-	// So is a log that would forget the fence token and the producers of its deleted records.
+	// So is a log that would forget the fence token and the producers of its removed records.
 	for _, node := range e.Partitions[p].State().Replicas {
 		var end int64
 		if err == nil {

@@ -62,12 +62,15 @@ func fillGap(from, to int64, token *feed.Token, now int64) (batches [][]byte, _ 
 	return append(batches, holes...), err
 }
 
-// Restate returns batches that repeat, from the offset at on, what the deleted records below start have set.
+// Restate returns batches that repeat a token from the offset at on. It omits a fence whose record is not below start.
 func Restate(token *feed.Token, start, at, now int64) (batches []byte) {
 	kept := batchesOf(token, now)
+	if token.Offset >= start {
+		delete(kept, token.Offset)
+	}
 	for _, offset := range slices.Sorted(maps.Keys(kept)) {
 		record.Place(kept[offset], at, -1)
-		if h, err := record.ParseHeader(kept[offset]); err == nil && offset >= 0 && offset < start {
+		if h, err := record.ParseHeader(kept[offset]); err == nil && offset >= 0 {
 			batches, at = append(batches, kept[offset]...), h.NextOffset()
 		}
 	}

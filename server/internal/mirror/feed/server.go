@@ -127,8 +127,8 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	return err
 }
 
-// Token describes a partition that this node leads. With tiered, records in the object store count as deleted.
-func (s *Server) Token(id LogID, tiered bool) (Token, error) {
+// Token describes a partition that this node leads. With forCut, it has all producers that a replay of the local log may miss.
+func (s *Server) Token(id LogID, forCut bool) (Token, error) {
 	e := s.Cache.TopicByID(server.TopicID(id.Topic))
 	if e == nil || id.Partition < 0 || id.Partition >= e.Topic.Partitions {
 		return Token{}, server.ErrUnknownTopic
@@ -140,8 +140,11 @@ func (s *Server) Token(id LogID, tiered bool) (Token, error) {
 	value, offset, errFence := log.Fence()
 	producers, err := log.ActiveProducers()
 	start := log.Offsets().LogStart
-	if remote, _ := e.Partitions[id.Partition].Remote(); tiered {
+	if remote, _ := e.Partitions[id.Partition].Remote(); forCut {
 		start = max(start, remote.End())
+	}
+	if forCut && e.Limits.EverCompacted() { // Each replica removes records on its own.
+		start = server.MaxOffset
 	}
 	return Token{Value: []byte(value), Offset: offset, Producers: deletedBatches(producers, start)}, cmp.Or(errFence, err)
 }

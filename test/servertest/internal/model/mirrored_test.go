@@ -252,8 +252,13 @@ func (s *standby) checkWriters(here *logs, ends map[partitionID]int64) (found []
 				}
 			}
 		}
-		// Clients leave no gaps, except that a retry can replace a row.
-		if written := local.logs[p]; len(written) == 0 && bounds.End != end && p.topic != table || len(written) > 0 && written[0].Offset != end {
+		// Clients leave no gaps, except that a retry can replace a row. A promotion that sets records aside may
+		// restate the partition's fence token and producers after the reported end, in offsets without records.
+		written, first := local.logs[p], bounds.End
+		if len(written) > 0 {
+			first = written[0].Offset
+		}
+		if first < end || first > end && !s.aside.has(p) && (len(written) > 0 || p.topic != table) {
 			violate("false report: %v was promoted at %d, but has the offsets %+v, of which clients wrote %d", p, end, bounds, len(written))
 		}
 	}
