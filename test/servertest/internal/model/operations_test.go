@@ -67,6 +67,7 @@ type worker struct {
 	operation string
 	name      string
 	index     int // among the workers of its operation
+	began     time.Time
 	values    int // created so far
 	keys      int // chosen so far
 	committed int // the last group offset
@@ -91,13 +92,22 @@ func (r *run) startOperations() {
 func (r *run) newWorker(operation string, i int) *worker {
 	name := fmt.Sprint(operation, i)
 	return &worker{
-		run: r, rng: r.plan.random("worker " + name), operation: operation, name: name, index: i,
+		run: r, rng: r.plan.random("worker " + name), operation: operation, name: name, index: i, began: time.Now(),
 		active: r.active, cluster: r.cluster, history: r.history, jobs: r.jobs,
 	}
 }
 
+// fullLoadTime is how long a worker runs at its full rate. Its short pauses then grow with its age, up to slowPauseMillis.
+// Otherwise, a slow fault leaves more tiny segments and objects, which slow the next fault until the seed times out.
+const (
+	fullLoadTime    = 15 * time.Second
+	slowPauseMillis = 500
+)
+
 // next waits up to so many milliseconds, and reports whether the worker is to continue.
 func (w *worker) next(mostMillis int) bool {
+	slowed := float64(mostMillis) * float64(time.Since(w.began)) / float64(fullLoadTime)
+	mostMillis = max(mostMillis, min(int(slowed), slowPauseMillis))
 	return sleep(w.active, millis(w.rng, mostMillis/4, mostMillis))
 }
 
