@@ -36,7 +36,7 @@ func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, re
 	for reads := 1; ; reads++ {
 		found, err := read(ctx, req)
 		if err == nil && mirror {
-			found.Batches, err = insertLastBatches(found.Batches, req.Offset, func() ([]partition.ActiveProducer, error) {
+			found.Batches, err = insertLastBatches(found.Batches, req.Offset, req.MaxBytes, func() ([]partition.ActiveProducer, error) {
 				return f.k.logs.ActiveProducers(req.Topic, req.Partition)
 			})
 		}

@@ -17,7 +17,7 @@ func isHole(h *record.Header) bool { return h.Count == 0 && h.BaseSequence < 0 }
 
 // insertLastBatches returns the batches of a read that began at an offset, with the last batches that they lack.
 // An inserted batch precedes the hole that it overlaps. It calls list only if offsets are missing.
-func insertLastBatches(batches []byte, from int64, list func() ([]partition.ActiveProducer, error)) ([]byte, error) {
+func insertLastBatches(batches []byte, from int64, maxBytes int, list func() ([]partition.ActiveProducer, error)) ([]byte, error) {
 	var out []byte
 	var producers []partition.ActiveProducer
 	listed, copied, sentEnd := false, 0, int64(0)
@@ -50,7 +50,19 @@ func insertLastBatches(batches []byte, from int64, list func() ([]partition.Acti
 	if out == nil {
 		return batches, nil
 	}
-	return append(out, batches[copied:]...), nil
+	return firstBatches(append(out, batches[copied:]...), maxBytes), nil
+}
+
+// firstBatches returns the first of some valid batches, and as many others as fit into maxBytes.
+func firstBatches(batches []byte, maxBytes int) []byte {
+	for at := 0; at < len(batches); {
+		h, _ := record.ParseHeader(batches[at:])
+		if at > 0 && at+h.Size() > maxBytes {
+			return batches[:at]
+		}
+		at += h.Size()
+	}
+	return batches
 }
 
 // byLastBatch sorts producers by offset. It omits transactional producers, which a standby does not continue.
@@ -66,11 +78,11 @@ func lastOffsetOf(p *partition.ActiveProducer) int64 {
 	return p.LastBatchOffset + int64(p.LastBatchCount) - 1
 }
 
+// appendLastBatch omits the timestamp, because a search by time must find a record for a log's highest timestamp.
 func appendLastBatch(dst []byte, p *partition.ActiveProducer, leaderEpoch int32) []byte {
 	b := record.NewBuilder(record.CodecNone)
 	b.Reset(p.LastBatchOffset, leaderEpoch)
 	b.SetProducer(p.ID, p.Epoch, (p.LastSequence-p.LastBatchCount+1)&math.MaxInt32)
-	b.SetAppendTime(p.LastTimestamp)
 	b.SetLastOffset(lastOffsetOf(p))
 	return b.Build(dst)
 }

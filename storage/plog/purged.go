@@ -65,3 +65,21 @@ func (e *logEntry) estimatePurged() {
 
 // notePurged raises PurgedOffset to at least offset. The caller holds l.mu.
 func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }
+
+// GapsEnd returns an offset above which no batch lacks records, whether this replica or its leader has removed them.
+func (l *Log) GapsEnd() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end := l.purged.Load()
+	for _, seg := range l.segs {
+		if seg.Sparse || seg.SourceGaps {
+			end = max(end, seg.End.Next)
+		}
+	}
+	for _, b := range l.tail.batches() {
+		if b.sourceGaps {
+			end = max(end, b.next)
+		}
+	}
+	return end
+}

@@ -160,3 +160,20 @@ func TestHugeSourceGaps(t *testing.T) {
 		}
 	}
 }
+
+func TestGapsEndCoversReplicatedHoles(t *testing.T) {
+	k := newKit(t, Config{})
+	want := func(when string, end int64) {
+		t.Helper()
+		if got := k.l.GapsEnd(); got != end {
+			t.Errorf("%s: the gaps end at %d, want %d", when, got, end)
+		}
+	}
+	k.add(rec(1, "", "a"))
+	want("without a hole", 0)
+	k.mirrorHole(2)
+	want("in memory", 3)
+	k.checkpoint()
+	k.crash(1, Config{})
+	want("in the open segment", 3)
+}

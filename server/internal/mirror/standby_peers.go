@@ -92,7 +92,7 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 	case opCheckState:
 		var compactedEnd int64
 		if e.Limits.EverCompacted() {
-			compactedEnd = s.replicas.CompactableEnd(log.ID())
+			compactedEnd = s.replicas.RemovedEnd(log.ID())
 		}
 		if keeps, err := log.KeepsStateAfterCut(ctx, req.Offset, compactedEnd); err != nil || !keeps {
 			return stateLost, err

@@ -386,6 +386,7 @@
 - reason: An adoption copies a partition again if its truncation would remove the state of deleted records.
   changes:
     - "server/replica: Replica.KeepsStateAfterCut: new exported name"
+    - "storage/plog: Log.GapsEnd: new exported name"
 
 - reason: The node gives the mirrors the list of transactions that a planned promotion waits for.
   changes:

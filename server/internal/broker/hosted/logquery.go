@@ -152,3 +152,11 @@ func (h *Replicas) CompactableEnd(id plog.ID) int64 {
 	}
 	return 0
 }
+
+// RemovedEnd returns the offset below which a local log may lack records, or may lose them to compaction.
+func (h *Replicas) RemovedEnd(id plog.ID) int64 {
+	if log, ok := h.store.Log(id); ok {
+		return max(log.GapsEnd(), log.CompactableEnd())
+	}
+	return 0
+}

@@ -86,12 +86,12 @@ func batchesOf(token *feed.Token, now int64) map[int64][]byte {
 	return batches
 }
 
-// emptyBatch returns a producer's batch without its records, as Kafka's compaction leaves it.
+// emptyBatch returns a producer's batch without its records, as Kafka's compaction leaves it. The batch has no
+// timestamp, because a search by time must find a record for the log's highest timestamp.
 func emptyBatch(p feed.LastBatch) []byte {
 	b := record.NewBuilder(record.CodecNone)
 	b.Reset(0, -1)
 	b.SetProducer(p.Producer, p.Epoch, p.Sequence)
-	b.SetAppendTime(p.Time)
 	b.SetLastOffset(int64(max(p.Count, 1)) - 1)
 	batch := b.Build(nil)
 	h, _ := record.ParseHeader(batch) // it was just built

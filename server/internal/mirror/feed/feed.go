@@ -67,7 +67,6 @@ type LastBatch struct {
 	Sequence int32 `json:"sequence"` // of its first record
 	Offset   int64 `json:"offset"`
 	Count    int32 `json:"count"`
-	Time     int64 `json:"time"` // its largest timestamp
 }
 
 // Response has the parts that were requested.

@@ -155,7 +155,7 @@ func deletedBatches(producers []partition.ActiveProducer, logStart int64) (list 
 		if p.LastBatchCount > 0 && p.LastBatchOffset+int64(p.LastBatchCount) <= logStart && p.Transaction == partition.NoOffset && p.CoordinatorEpoch < 0 {
 			list = append(list, LastBatch{
 				Producer: p.ID, Epoch: p.Epoch, Sequence: (p.LastSequence - p.LastBatchCount + 1) & math.MaxInt32,
-				Offset: p.LastBatchOffset, Count: p.LastBatchCount, Time: p.LastTimestamp,
+				Offset: p.LastBatchOffset, Count: p.LastBatchCount,
 			})
 		}
 	}
