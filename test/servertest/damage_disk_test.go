@@ -2,7 +2,9 @@ package servertest
 
 import (
 	"bytes"
+	"context"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -136,4 +138,58 @@ func TestRecoveryUsesAFollowerThatIsIntactAgain(t *testing.T) {
 
 	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "t[] []")
 	wantEqual(t, "pages", pagesOf(t, n, "t", ""), "first second third fourth")
+}
+
+func TestInterruptedRecoveryReportsNoRepair(t *testing.T) {
+	parallel(t)
+	c := stoppedReplicas(t)
+	for _, n := range c.Nodes {
+		changeSegments(t, n, flipFirstBit, "second")
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "every node knows the damage of every replica", func() bool {
+		call(t, c.Nodes[0], "GET /v1/topics/t/records", "")
+		return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return len(n.Broker.Integrity().Damage) < len(c.Nodes) })
+	})
+	leader := partitions(t, c.Nodes[0], "t")[0].Leader
+	n, stopped := c.Nodes[leader%3], c.Nodes[(leader+1)%3]
+	c.Stop(stopped) // Its damage stays in its report.
+
+	expired, cancel := context.WithCancel(t.Context())
+	cancel()
+	if list := n.Broker.RecoverDamage(expired, "t", true); len(list) != 1 || list[0].Err == nil {
+		t.Errorf("a request that has not reached the leader reports %+v", list)
+	}
+	for _, request := range []string{"the recovery", "its repetition"} {
+		wantEqual(t, request, recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "t[{1 1}] []")
+	}
+}
+
+func TestRecoveryReopensFollowersThatCannotRebuildTheirState(t *testing.T) {
+	parallel(t)
+	c := stoppedReplicas(t)
+	for _, n := range c.Nodes {
+		changeSegments(t, n, clearBatchHeader, "second")
+	}
+	for _, n := range c.Nodes[1:] {
+		snapshots, _ := filepath.Glob(filepath.Join(n.o.cfg.DataDir, "logs", "logs", "*", "*.state"))
+		for _, name := range snapshots {
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	n := c.Nodes[0]
+	wait.Until(t, "the status names the damage of every replica", func() bool {
+		call(t, n, "GET /v1/topics/t/records", "")
+		return len(n.Broker.Integrity().Damage) == len(c.Nodes)
+	})
+	wantEqual(t, "recovery", recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "t[{1 2}] []")
+	wait.Until(t, "the followers are in sync", func() bool { return len(partitions(t, n, "t")[0].ISR) == len(c.Nodes) })
+	wantEqual(t, "pages", pagesOf(t, n, "t", ""), "first [1-2] fourth")
 }

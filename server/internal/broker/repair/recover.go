@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -54,19 +55,19 @@ func (s *Service) Recover(ctx context.Context, topic string, dryRun bool) (list 
 	damage := s.Integrity().Damage
 	for len(damage) > 0 {
 		r := Recovery{Topic: damage[0].Topic, Partition: damage[0].Partition}
-		var nodes []domain.NodeID
+		var ranges []domain.Damage
 		for ; len(damage) > 0 && damage[0].Topic == r.Topic && damage[0].Partition == r.Partition; damage = damage[1:] {
-			nodes = append(nodes, damage[0].Node)
+			ranges = append(ranges, damage[0])
 		}
 		if topic == "" || topic == r.Topic {
-			r.Plan, r.Err = s.recoverPartition(ctx, r.Topic, r.Partition, slices.Compact(nodes), dryRun)
+			r.Plan, r.Err = s.recoverPartition(ctx, r.Topic, r.Partition, ranges, dryRun)
 			list = append(list, r)
 		}
 	}
 	return list
 }
 
-func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, damaged []domain.NodeID, dryRun bool) (Plan, error) {
+func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, damage []domain.Damage, dryRun bool) (Plan, error) {
 	e, part, err := s.replicas.Cache().Partition(topic, p)
 	if err != nil {
 		return Plan{}, err
@@ -77,25 +78,51 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	} else if dryRun {
 		req.Action = planLoss
 	}
-	// A follower keeps trying, and reports its damage until it has succeeded, so its errors do not matter here.
-	askFollowers := func(a action) {
-		for _, node := range damaged {
-			if node != leader && !s.meta.Fenced(node) {
-				_, _ = s.call(ctx, node, request{Log: req.Log, Action: a})
-			}
-		}
-	}
-	askFollowers(planLoss) // each follower checks its damage again, because its copy may be intact by now
+	// Each follower checks its damage again, because its copy may be intact by now.
+	s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: planLoss})
 	var res response
-	retry.Loop(ctx, pendingTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, pendingPause) }, func() (again bool) {
+	attempt := func() (again bool) {
 		res, err = s.call(ctx, leader, req)
 		return res.Retry
-	})
+	}
+	if attempt() {
+		retry.Loop(ctx, pendingTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, pendingPause) }, attempt)
+	}
+	if err != nil && res.Error == "" && !dryRun {
+		err = fmt.Errorf("%w; the node may still set the damaged records aside, and then logs their offsets; run the command again", err)
+	}
 	if err != nil {
 		return res.Plan, fmt.Errorf("node %d: %w", leader, err)
 	}
-	askFollowers(onlyRepair)
+	s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: onlyRepair})
+	if e := s.replicas.Cache().TopicByID(e.Topic.ID); e != nil && len(res.Plan.Lost) == 0 {
+		res.Plan.Lost = lossesWithin(e.Limits.Losses, damage)
+	}
 	return res.Plan, nil
+}
+
+// askFollowers uses at most half of the remaining time, so that the leader gets its turn.
+// A follower keeps trying, and reports its damage until it has succeeded, so its errors do not matter here.
+func (s *Service) askFollowers(ctx context.Context, leader domain.NodeID, damage []domain.Damage, req request) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	var wg sync.WaitGroup
+	for i, d := range damage {
+		if d.Node != leader && !s.meta.Fenced(d.Node) && (i == 0 || d.Node != damage[i-1].Node) {
+			wg.Go(func() { _, _ = s.call(ctx, d.Node, req) })
+		}
+	}
+	wg.Wait()
+}
+
+// lossesWithin returns the losses that an earlier request has accepted for some damage, which was therefore not repaired.
+func lossesWithin(losses domain.Losses, damage []domain.Damage) domain.Losses {
+	return slices.DeleteFunc(losses.Of(damage[0].Partition, 0), func(l domain.Loss) bool {
+		return !slices.ContainsFunc(damage, func(d domain.Damage) bool { return d.From < l.To && l.From < d.To })
+	})
 }
 
 // incomplete is a damaged range with offsets that have no copy.

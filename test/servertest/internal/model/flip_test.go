@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -204,7 +205,8 @@ func (m *flipModel) batchesOn(disk *vfs.Mem) (list []storedBatch) {
 func (m *flipModel) recover(everywhere []int64) {
 	m.await(flipped+" can be read", func() error {
 		_, err := m.cluster.readPages(1+m.rng.Int32N(3), partitionID{flipped, 0}.path()+"/records?from=earliest")
-		if err == nil || !strings.Contains(err.Error(), "corrupt_log") {
+		// Followers that cannot rebuild their state keep the leader from learning the high watermark.
+		if err == nil || !strings.Contains(err.Error(), "corrupt_log") && !(strings.Contains(err.Error(), "offset_not_available") && m.damagedEverywhere()) {
 			return err
 		}
 		var result struct {
@@ -221,15 +223,24 @@ func (m *flipModel) recover(everywhere []int64) {
 		for _, d := range result.Damage {
 			for _, lost := range slices.Concat(d.Lost, d.Aborted) {
 				for o := lost.First; o <= lost.Last; o++ {
-					m.lost[o] = true
-					if !slices.Contains(everywhere, o) {
+					if !slices.Contains(everywhere, o) && !m.lost[o] {
 						m.violate("needless loss after flipped bits: offset %d has an intact copy", o)
 					}
+					m.lost[o] = true
 				}
 			}
 		}
 		return err
 	})
+}
+
+// damagedEverywhere reports whether the status names a range that all replicas have lost.
+func (m *flipModel) damagedEverywhere() bool {
+	replicas := map[int64]int{}
+	for _, d := range m.cluster.node(1).Broker.Integrity().Damage {
+		replicas[d.From]++
+	}
+	return slices.Contains(slices.Collect(maps.Values(replicas)), 3)
 }
 
 func (m *flipModel) lead(node int32) {
