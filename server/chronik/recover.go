@@ -117,6 +117,8 @@ func (c ClusterRecoverCmd) writeDamage(streams Streams, r client.Recovery) error
 			loss = "offsets " + describeRanges(d.Lost)
 		} else if d.Error != "" {
 			continue
+		} else if len(d.UnreachableNodes) > 0 {
+			loss = "none; a node that is down repairs its replica when it returns"
 		}
 		if len(d.Aborted) > 0 {
 			loss += "; transactions without a marker in offsets " + describeRanges(d.Aborted)

@@ -159,8 +159,10 @@ func TestInterruptedRecoveryReportsNoRepair(t *testing.T) {
 
 	expired, cancel := context.WithCancel(t.Context())
 	cancel()
-	if list := n.Broker.RecoverDamage(expired, "t", true); len(list) != 1 || list[0].Err == nil {
-		t.Errorf("a request that has not reached the leader reports %+v", list)
+	for _, n := range []*Node{n, c.Nodes[leader-1]} {
+		if list := n.Broker.RecoverDamage(expired, "t", false); len(list) != 1 || list[0].Err == nil || len(list[0].Plan.Lost) > 0 {
+			t.Errorf("a canceled request reports %+v", list)
+		}
 	}
 	for _, request := range []string{"the recovery", "its repetition"} {
 		wantEqual(t, request, recoverDamage(t, n, client.RecoveryOptions{AcceptDataLoss: true}), "t[{1 1}] []")

@@ -168,6 +168,8 @@ type response struct {
 	Plan  Plan   `json:"plan,omitzero"`
 	Error string `json:"error,omitempty"`
 	Retry bool   `json:"retry,omitempty"` // the error is errPending
+	// Damaged is set if the log still has damage, and is not being replaced.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 func (s *Service) call(ctx context.Context, node domain.NodeID, req request) (res response, err error) {
@@ -223,7 +225,8 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 		if err != nil {
 			res.Error, res.Retry = err.Error(), errors.Is(err, errPending)
 		}
-		res.Plan = plan
+		log, stored := s.store.Log(req.Log)
+		res.Plan, res.Damaged = plan, stored && !errors.Is(err, errReplacing) && checkRepaired(log) != nil
 		return res
 	}
 	return response{Error: "the node does not know the action " + string(req.Action)}

@@ -27,7 +27,10 @@ import (
 // A recovery waits for replicas that are still examining their own damage.
 const pendingTimeout, pendingPause = 15 * time.Second, 100 * time.Millisecond
 
-var errPending = errors.New("another replica is still examining its own damage; retry")
+var (
+	errPending       = errors.New("another replica is still examining its own damage; retry")
+	errFurtherDamage = errors.New("the log has further damage; run the command again")
+)
 
 // Plan is what the recovery of a partition gives up. Its JSON form is sent between nodes.
 type Plan struct {
@@ -78,8 +81,11 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	} else if dryRun {
 		req.Action = planLoss
 	}
-	// Each follower checks its damage again, because its copy may be intact by now.
-	s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: planLoss})
+	// Each follower checks its damage again, because its copy may be intact by now. The leader must not decide earlier.
+	_, _ = s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: planLoss})
+	if ctx.Err() != nil {
+		return Plan{}, errors.New("the time ended before the replicas were examined; run the command again, or select one topic")
+	}
 	var res response
 	attempt := func() (again bool) {
 		res, err = s.call(ctx, leader, req)
@@ -94,35 +100,53 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 	if err != nil {
 		return res.Plan, fmt.Errorf("node %d: %w", leader, err)
 	}
-	s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: onlyRepair})
-	if e := s.replicas.Cache().TopicByID(e.Topic.ID); e != nil && len(res.Plan.Lost) == 0 {
-		res.Plan.Lost = lossesWithin(e.Limits.Losses, damage)
+	plan := res.Plan
+	down, err := s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: onlyRepair})
+	if dryRun && len(plan.Lost) > 0 { // The followers have no copy until the loss is accepted.
+		err = nil
 	}
-	return res.Plan, nil
+	plan.Unreachable = slices.Compact(slices.Sorted(slices.Values(append(down, plan.Unreachable...))))
+	if e := s.replicas.Cache().TopicByID(e.Topic.ID); e != nil {
+		plan.Lost = withEarlierLosses(plan.Lost, e.Limits.Losses.Of(p, 0), damage)
+	}
+	return plan, err
 }
 
-// askFollowers uses at most half of the remaining time, so that the leader gets its turn.
-// A follower keeps trying, and reports its damage until it has succeeded, so its errors do not matter here.
-func (s *Service) askFollowers(ctx context.Context, leader domain.NodeID, damage []domain.Damage, req request) {
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
-		defer cancel()
-	}
+// askFollowers sends a request to the damaged followers. It returns the followers that are down, and an error for each
+// follower that stays damaged.
+func (s *Service) askFollowers(ctx context.Context, leader domain.NodeID, damage []domain.Damage, req request) (down []domain.NodeID, _ error) {
 	var wg sync.WaitGroup
+	errs := make([]error, len(damage))
 	for i, d := range damage {
-		if d.Node != leader && !s.meta.Fenced(d.Node) && (i == 0 || d.Node != damage[i-1].Node) {
-			wg.Go(func() { _, _ = s.call(ctx, d.Node, req) })
+		switch {
+		case d.Node == leader, i > 0 && d.Node == damage[i-1].Node:
+		case s.meta.Fenced(d.Node):
+			down = append(down, d.Node)
+		default:
+			wg.Go(func() {
+				res, err := s.call(ctx, d.Node, req)
+				if res.Damaged || err != nil && res.Error == "" {
+					errs[i] = fmt.Errorf("node %d is not repaired yet: %w", d.Node, cmp.Or(err, errFurtherDamage))
+				}
+			})
 		}
 	}
 	wg.Wait()
+	return down, errors.Join(errs...)
 }
 
-// lossesWithin returns the losses that an earlier request has accepted for some damage, which was therefore not repaired.
-func lossesWithin(losses domain.Losses, damage []domain.Damage) domain.Losses {
-	return slices.DeleteFunc(losses.Of(damage[0].Partition, 0), func(l domain.Loss) bool {
-		return !slices.ContainsFunc(damage, func(d domain.Damage) bool { return d.From < l.To && l.From < d.To })
-	})
+// withEarlierLosses adds the damaged offsets that an earlier request has given up, which no copy has therefore repaired.
+func withEarlierLosses(lost, earlier domain.Losses, damage []domain.Damage) domain.Losses {
+	for _, l := range earlier {
+		for _, d := range damage {
+			from, to := max(l.From, d.From), min(l.To, d.To)
+			if from < to && !slices.ContainsFunc(lost, func(l domain.Loss) bool { return l.From < to && from < l.To }) {
+				lost = append(lost, domain.Loss{Partition: l.Partition, From: from, To: to})
+			}
+		}
+	}
+	slices.SortFunc(lost, func(a, b domain.Loss) int { return cmp.Compare(a.From, b.From) })
+	return lost
 }
 
 // incomplete is a damaged range with offsets that have no copy.
@@ -199,8 +223,12 @@ func (j *job) setAside(ctx context.Context, list []incomplete, markers map[int64
 	for _, l := range plan.Lost {
 		j.o.Logger.Error("damaged records were set aside", j.attributes(l.From, l.To)...)
 	}
-	if left, suspect := j.log.Damage(); len(left) > 0 || suspect {
-		return errors.New("the log has further damage; run the command again")
+	return checkRepaired(j.log)
+}
+
+func checkRepaired(log *plog.Log) error {
+	if left, suspect := log.Damage(); len(left) > 0 || suspect {
+		return errFurtherDamage
 	}
 	return nil
 }

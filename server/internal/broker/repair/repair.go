@@ -228,8 +228,10 @@ func (j *job) run(ctx context.Context, action action) (Plan, error) {
 	if err := j.apply(ctx, patches); err != nil {
 		return Plan{}, err
 	}
-	if len(unrepaired) == 0 {
+	if len(unrepaired) == 0 && action == onlyRepair {
 		return Plan{}, nil
+	} else if len(unrepaired) == 0 {
+		return Plan{}, checkRepaired(j.log)
 	}
 	if j.hasHealthyReplica() {
 		j.replicas.Corrupt(j.id)
