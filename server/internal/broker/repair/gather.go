@@ -151,6 +151,7 @@ type action string
 
 const (
 	readCopy   action = "read"
+	recheck    action = "check" // only read the damaged ranges again, which waits for no other source
 	onlyRepair action = "repair"
 	planLoss   action = "plan"   // also describe what would be lost
 	acceptLoss action = "accept" // also set that aside
@@ -168,7 +169,7 @@ type response struct {
 	Plan  Plan   `json:"plan,omitzero"`
 	Error string `json:"error,omitempty"`
 	Retry bool   `json:"retry,omitempty"` // the error is errPending
-	// Damaged is set if the log still has damage, and is not being replaced.
+	// Damaged is set if the log may still have damage, and is not being replaced.
 	Damaged bool `json:"damaged,omitempty"`
 }
 
@@ -204,7 +205,7 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 	select {
 	case <-s.started:
 	default:
-		return response{Error: "the node is starting; retry"}
+		return response{Error: "the node is starting; retry", Damaged: true}
 	}
 	switch req.Action {
 	case readCopy:
@@ -215,6 +216,11 @@ func (s *Service) serve(ctx context.Context, req request) (res response) {
 		examining := s.examining(req.Log)
 		res.Copy = copyOf(log, req.From)
 		res.Copy.Pending = res.Copy.Batches == nil && (examining || s.examining(req.Log)) // the read itself may find damage
+		return res
+	case recheck:
+		if log, ok := s.store.Log(req.Log); ok {
+			_ = log.Survey(ctx, true) // A range that was not read stays damaged.
+		}
 		return res
 	case onlyRepair, planLoss, acceptLoss:
 		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the copy of a segment may outlast its request

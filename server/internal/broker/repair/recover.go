@@ -82,7 +82,7 @@ func (s *Service) recoverPartition(ctx context.Context, topic string, p int32, d
 		req.Action = planLoss
 	}
 	// Each follower checks its damage again, because its copy may be intact by now. The leader must not decide earlier.
-	_, _ = s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: planLoss})
+	_, _ = s.askFollowers(ctx, leader, damage, request{Log: req.Log, Action: recheck})
 	if ctx.Err() != nil {
 		return Plan{}, errors.New("the time ended before the replicas were examined; run the command again, or select one topic")
 	}
@@ -138,11 +138,14 @@ func (s *Service) askFollowers(ctx context.Context, leader domain.NodeID, damage
 // withEarlierLosses adds the damaged offsets that an earlier request has given up, which no copy has therefore repaired.
 func withEarlierLosses(lost, earlier domain.Losses, damage []domain.Damage) domain.Losses {
 	for _, l := range earlier {
+		from, to := l.To, l.From
 		for _, d := range damage {
-			from, to := max(l.From, d.From), min(l.To, d.To)
-			if from < to && !slices.ContainsFunc(lost, func(l domain.Loss) bool { return l.From < to && from < l.To }) {
-				lost = append(lost, domain.Loss{Partition: l.Partition, From: from, To: to})
+			if d.From < l.To && l.From < d.To {
+				from, to = min(from, max(l.From, d.From)), max(to, min(l.To, d.To))
 			}
+		}
+		if from < to && !slices.ContainsFunc(lost, func(l domain.Loss) bool { return l.From < to && from < l.To }) {
+			lost = append(lost, domain.Loss{Partition: l.Partition, From: from, To: to})
 		}
 	}
 	slices.SortFunc(lost, func(a, b domain.Loss) int { return cmp.Compare(a.From, b.From) })
