@@ -107,3 +107,16 @@ func TestMemString(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestClosedHandleDoesNotKeepItsFile(t *testing.T) {
+	f, err := NewMem().Create("file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil || f.(*memFile).node != nil {
+		t.Errorf("the handle still has the file's contents: %v", err)
+	}
+	if DropCache(f, 0, 1) == nil {
+		t.Error("a closed handle has dropped the cache")
+	}
+}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"io/fs"
 	"maps"
 	"slices"
 )
@@ -131,6 +132,9 @@ func (n *memNode) drop(from, to int64) {
 func (f *memFile) failSync() {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+	if f.closed {
+		return
+	}
 	f.m.lose(f.node)
 	f.errors = f.node.errors
 }
@@ -139,6 +143,9 @@ func (f *memFile) failSync() {
 func (f *memFile) DropCache(off, n int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+	if f.closed {
+		return f.fail("fadvise", fs.ErrClosed)
+	}
 	f.node.drop(off, off+n)
 	return nil
 }

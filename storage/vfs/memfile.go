@@ -226,5 +226,6 @@ func (f *memFile) Close() error {
 	}
 	f.closed = true
 	f.m.release(f.node)
+	f.node = nil // A cache may keep the handle, which must not keep the contents of a removed file in memory.
 	return nil
 }
