@@ -385,6 +385,7 @@
 
 - reason: An adoption copies a partition again if its truncation would remove the state of deleted records.
   changes:
+    - "server/internal/broker/hosted: Replicas.RemovedEnd: new exported name"
     - "server/replica: Replica.KeepsStateAfterCut: new exported name"
     - "storage/plog: Log.GapsEnd: new exported name"
 
